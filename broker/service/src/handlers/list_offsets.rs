@@ -20,6 +20,8 @@ use super::{Answer, Call, Handled};
 
 /// `ListOffsetsRequest.CONSUMER_REPLICA_ID`
 const CONSUMER: i32 = -1;
+/// `ListOffsetsRequest.DEBUGGING_REPLICA_ID`
+const DEBUGGER: i32 = -2;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -108,15 +110,16 @@ fn parse_query(
     asked: &ListOffsetsPartition,
 ) -> Result<OffsetQuery, ErrorCode> {
     let timestamp = asked.timestamp;
+    let is_consumer = request.replica_id == CONSUMER;
     if version == 0 {
         if timestamp < EARLIEST {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
         let max = usize::try_from(asked.max_num_offsets).unwrap_or(0);
-        return Ok(OffsetQuery::Before { timestamp, max });
+        return Ok(OffsetQuery::Before { timestamp, max, is_consumer });
     }
 
-    let isolation = match (request.replica_id == CONSUMER, request.isolation_level) {
+    let isolation = match (is_consumer, request.isolation_level) {
         (false, _) => Isolation::LogEnd,
         (true, 1) => Isolation::TxnCommitted,
         (true, _) => Isolation::HighWatermark,
@@ -158,7 +161,8 @@ async fn answer(
     early: Vec<Vec<Precheck>>,
     questions: Vec<Question>,
 ) -> Answer {
-    let Ok(found) = call.broker.shards().list_offsets(questions).await else {
+    let any_replica = request.replica_id == DEBUGGER;
+    let Ok(found) = call.broker.shards().list_offsets(questions, any_replica).await else {
         return Answer::Close;
     };
     let Some(found) = offload::run_deferred_searches(&call.broker, found).await else {

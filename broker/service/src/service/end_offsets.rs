@@ -71,7 +71,7 @@ async fn local_end_offsets(
 ) -> Vec<(TopicPartition, i64)> {
     let latest = || OffsetQuery::Latest(Isolation::HighWatermark);
     let asked = partitions.iter().map(|at| (at.clone(), latest(), None));
-    let found = broker.shards().list_offsets(asked.collect()).await;
+    let found = broker.shards().list_offsets(asked.collect(), false).await;
     let found = found.unwrap_or_default().into_iter();
     let ends = partitions.into_iter().zip(found).filter_map(|(at, found)| {
         let Ok(OffsetsFound::One(Some(found))) = found else {

@@ -441,7 +441,7 @@ async fn list_offsets(
 ) -> Result<Vec<Result<Option<i64>, ErrorCode>>, ShardGone> {
     let item = |led: &Led| (led.at.clone(), query, led.leader_epoch.known());
     let items = partitions.iter().map(item).collect();
-    let found = call.broker.shards().list_offsets(items).await?;
+    let found = call.broker.shards().list_offsets(items, false).await?;
     let found = offload::run_deferred_searches(&call.broker, found).await;
     let offset = |found: Result<OffsetsFound, LogError>| match found {
         Ok(OffsetsFound::One(found)) => Ok(found.map(|found| found.offset)),

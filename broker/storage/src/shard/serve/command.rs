@@ -44,6 +44,8 @@ pub(in crate::shard) enum Command {
     },
     ListOffsets {
         items: Vec<(TopicPartition, OffsetQuery, Option<LeaderEpoch>)>,
+        /// A follower answers too.
+        any_replica: bool,
         reply: oneshot::Sender<Vec<Result<OffsetsFound, LogError>>>,
         tries: Tries,
     },

@@ -1,32 +1,35 @@
 //! Answers ListOffsets for one partition.
 
-use broker_common::ids::LeaderEpoch;
-
 use crate::log::{Disk, Isolation, LogError};
-use crate::shard::partition::Partition;
+use crate::shard::partition::{Partition, Role};
 use crate::shard::shared::requests::{OffsetQuery, OffsetsFound};
 
 impl Partition {
     pub(in crate::shard) fn find_offsets(
         &mut self,
         query: OffsetQuery,
-        reader_epoch: Option<LeaderEpoch>,
         now_ms: i64,
         scratch: &mut Vec<u8>,
         disk: Disk,
     ) -> Result<OffsetsFound, LogError> {
-        self.check_leader(reader_epoch)?;
         let (found, isolation) = match query {
             OffsetQuery::Earliest => {
                 return Ok(OffsetsFound::One(Some(self.log.earliest_offset())));
             }
             OffsetQuery::Latest(isolation) => {
                 self.check_settled(isolation)?;
-                return Ok(OffsetsFound::One(Some(self.log.latest_offset(isolation))));
+                let mut latest = self.log.latest_offset(isolation);
+                if let Role::Follower { epoch, .. } = self.role() {
+                    latest.leader_epoch = Some(*epoch);
+                }
+                return Ok(OffsetsFound::One(Some(latest)));
             }
-            OffsetQuery::Before { timestamp, max } => {
-                let found = self.log.offsets_before(timestamp, max, now_ms)?;
-                return Ok(OffsetsFound::Many(self.cap_at_high_watermark(found, max)));
+            OffsetQuery::Before { timestamp, max, is_consumer } => {
+                let mut found = self.log.offsets_before(timestamp, max, now_ms)?;
+                if is_consumer {
+                    found = self.cap_at_high_watermark(found, max);
+                }
+                return Ok(OffsetsFound::Many(found));
             }
             OffsetQuery::MaxTimestamp(isolation) => {
                 (self.log.max_timestamp(scratch, disk), isolation)
@@ -65,8 +68,8 @@ impl Partition {
     /// A new leader does not know yet how much the one before had committed: a consumer that asks for the end would
     /// be sent back.
     fn check_settled(&self, isolation: Isolation) -> Result<(), LogError> {
-        let is_behind = self.leader()?.epoch_start() > self.log.high_watermark();
-        if is_behind && isolation != Isolation::LogEnd {
+        let is_consumer = isolation != Isolation::LogEnd;
+        if is_consumer && self.leader()?.epoch_start() > self.log.high_watermark() {
             return Err(LogError::OffsetNotAvailable { partition: self.name.to_string() });
         }
         Ok(())

@@ -477,13 +477,14 @@ impl Shards {
     pub async fn list_offsets(
         &self,
         items: Vec<(TopicPartition, OffsetQuery, Option<LeaderEpoch>)>,
+        any_replica: bool,
     ) -> Result<Vec<Result<OffsetsFound, LogError>>, ShardGone> {
         let count = items.len();
         let mut parts = Vec::new();
         for (shard, at, items) in self.split_by_shard(items, |i| &i.0) {
             let (reply, answer) = oneshot::channel();
             let tries = Tries::default();
-            let list = Command::ListOffsets { items, reply, tries };
+            let list = Command::ListOffsets { items, any_replica, reply, tries };
             self.send(shard, list).await?;
             parts.push((at, answer));
         }

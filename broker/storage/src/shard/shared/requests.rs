@@ -169,6 +169,7 @@ pub enum OffsetQuery {
     Before {
         timestamp: i64,
         max: usize,
+        is_consumer: bool,
     },
 }
 

@@ -42,7 +42,9 @@ impl Worker {
             Command::Subscribe { mut reads, pending, tries } => {
                 self.read_standing(&mut reads, pending, tries)
             }
-            Command::ListOffsets { items, reply, tries } => self.list_offsets(items, reply, tries),
+            Command::ListOffsets { items, any_replica, reply, tries } => {
+                self.list_offsets(items, any_replica, reply, tries)
+            }
             Command::Run { partition, work } => self.run_work(&partition, work),
             Command::Inspect(look) => look(&self.partitions),
             Command::Host { partition, log, high_watermark } => {
@@ -209,6 +211,7 @@ impl Worker {
     fn list_offsets(
         &mut self,
         items: Vec<(TopicPartition, OffsetQuery, Option<LeaderEpoch>)>,
+        any_replica: bool,
         reply: oneshot::Sender<Vec<Result<OffsetsFound, LogError>>>,
         tries: Tries,
     ) {
@@ -217,7 +220,9 @@ impl Worker {
         let mut found = Vec::with_capacity(items.len());
         for (partition, query, epoch) in &items {
             found.push(match self.partitions.get_mut(partition) {
-                Some(hosted) => hosted.find_offsets(*query, *epoch, now, &mut self.scratch, disk),
+                Some(hosted) => hosted
+                    .check_reader(*epoch, any_replica)
+                    .and_then(|()| hosted.find_offsets(*query, now, &mut self.scratch, disk)),
                 None => Err(not_here_error(partition)),
             });
         }
@@ -229,7 +234,7 @@ impl Worker {
             }
             Err(cold) => {
                 let tries = tries.incremented();
-                let again = Command::ListOffsets { items, reply, tries };
+                let again = Command::ListOffsets { items, any_replica, reply, tries };
                 self.load_first(cold, again);
             }
         }

@@ -23,7 +23,7 @@ use super::fork_search::{Comparison, compare_batches};
 pub(super) enum Work {
     /// Reads the log's bounds and last epoch, before the first fetch of a role.
     ReadState,
-    /// changes nothing: the disk may have filled, or have room again
+    /// changes nothing: the disk may have filled, have room again, or have finished a sync
     CheckRoom,
     /// what the leader sent from this offset on, with the bounds of its own log
     Append {
@@ -68,6 +68,8 @@ pub(super) struct Done {
     pub(super) has_room: bool,
     /// The next fetch would acknowledge records that have to be on the disk first.
     pub(super) needs_sync: bool,
+    /// The flusher syncs this new replica, and only this partition waits for that.
+    pub(super) awaits_sync_to_join: bool,
     /// epoch of the last record, if it is later than that of the role: the log was not changed
     pub(super) later_epoch: Option<LeaderEpoch>,
 }
@@ -180,6 +182,7 @@ pub(super) fn apply(
         comparison,
         has_room: partition.has_room(),
         needs_sync: partition.needs_sync(),
+        awaits_sync_to_join: partition.awaits_sync_to_join(),
         later_epoch,
     })
 }
@@ -235,6 +238,7 @@ mod tests {
     use proto::kafka::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
     use proto::records::{BatchBuilder, BatchOptions, Origin, set_base_offset, set_leader_epoch};
 
+    use super::super::replica_manager::apply_role;
     use super::super::sim::{LeaderAnswer, Request, SimFetcher};
     use super::*;
 
@@ -304,6 +308,51 @@ mod tests {
             ..Default::default()
         };
         FetchResponse { responses: vec![topic], ..Default::default() }
+    }
+
+    #[test]
+    fn added_replica_syncs_before_it_can_join_the_isr() {
+        // Each row has the epoch of a fetched record, the high watermark, and whether an added replica then syncs.
+        let answers = [(7, 4, false), (7, 4, true), (10, 6, false), (10, 6, true), (10, 7, false)];
+        for is_added in [true, false] {
+            let dir = tempfile::tempdir().unwrap();
+            let partition = TopicPartition::new("t", 0);
+            let mut shard = shard_with_log(dir.path(), &partition);
+            let role = Assignment {
+                leader: BrokerId(2),
+                leader_epoch: LeaderEpoch(10),
+                adding: vec![BrokerId(if is_added { 1 } else { 3 })],
+                ..Assignment::default()
+            };
+            shard.run_on(&partition, move |one| apply_role(one, BrokerId(1), &role)).unwrap();
+            let leader = LeaderFeatures { compares_on_fetch: true, knows_epochs: true };
+            let mut fetcher = SimFetcher::new(BrokerId(1), leader, Duration::from_secs(1));
+            fetcher.follow(partition.clone(), LeaderEpoch(10));
+
+            let mut now_ms = 0;
+            let mut waits_for_sync = |fetcher: &mut SimFetcher, shard: &mut SimShard| {
+                let mut fetches = |shard: &mut SimShard| {
+                    now_ms += 1000;
+                    !fetcher.next_requests(shard, now_ms).is_empty()
+                };
+                if fetches(shard) || fetches(shard) {
+                    return false;
+                }
+                for (name, job) in shard.take_flushes() {
+                    shard.on_flush_done(&name, job.ticket(), job.run());
+                }
+                assert!(fetches(shard));
+                true
+            };
+
+            assert_eq!(waits_for_sync(&mut fetcher, &mut shard), is_added);
+            for (offset, (epoch, high_watermark, syncs)) in (2..).zip(answers) {
+                let mut answer = answer_with(offset, epoch, b"a");
+                answer.responses[0].partitions[0].high_watermark = high_watermark;
+                fetcher.on_fetch_response(answer, &mut shard, 0);
+                assert_eq!(waits_for_sync(&mut fetcher, &mut shard), is_added && syncs, "{offset}");
+            }
+        }
     }
 
     #[test]

@@ -35,6 +35,9 @@ const FIRST_PAUSE: Duration = Duration::from_millis(10);
 /// Delay until a partition that the replication quota holds back is checked again.
 const THROTTLE_DELAY: Duration = Duration::from_millis(200);
 
+/// Delay until a new replica asks again whether its sync has ended.
+const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 /// Interval of the fetches of a partition that is behind and has no room.
 const FULL_DISK_FETCH_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -574,6 +577,9 @@ impl Followers {
         }
 
         followed.record_step(step, &done);
+        if done.awaits_sync_to_join {
+            return self.delay_until(&partition, now + SYNC_POLL_INTERVAL);
+        }
         if matches!(step, Step::Append) && followed.must_wait_for_room() {
             return self.delay_for_room(&partition, now);
         }

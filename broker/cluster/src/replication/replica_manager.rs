@@ -609,6 +609,9 @@ pub fn apply_role(
 
     if state.leader != id {
         partition.become_follower(state);
+        if state.adding.contains(&id) && !state.isr.contains(&id) {
+            partition.sync_before_joining();
+        }
         return Ok(TakenRole { has_led: led, is_withheld: false });
     }
 

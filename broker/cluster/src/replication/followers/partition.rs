@@ -134,7 +134,7 @@ impl FollowedPartition {
     /// Advances the fork search and the follower after a successful step.
     pub(super) fn record_step(&mut self, step: Step, done: &Done) {
         self.has_room = done.has_room;
-        self.is_room_check_due = false;
+        self.is_room_check_due = done.awaits_sync_to_join;
         self.is_missing_records &= !done.has_room;
 
         match (step, &mut self.search) {

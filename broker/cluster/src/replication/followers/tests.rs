@@ -19,6 +19,7 @@ fn ends_at(end: i64) -> Result<Done, LogError> {
         comparison: None,
         has_room: true,
         needs_sync: false,
+        awaits_sync_to_join: false,
         later_epoch: None,
     })
 }

@@ -1,7 +1,7 @@
 //! Flushes a log. The log plans a sync, another thread runs it, and its end raises the recovery point.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -32,6 +32,12 @@ pub struct FlushJob {
 impl FlushJob {
     pub fn ticket(&self) -> FlushTicket {
         self.ticket.clone()
+    }
+
+    /// Adds the log's folder, and its name in the log directory.
+    pub(crate) fn with_folder(mut self, folder: &Path) -> Self {
+        self.paths.extend(folder.ancestors().take(2).map(Path::to_owned));
+        self
     }
 
     /// Blocks until all of it is on stable storage. Never to be retried when it failed.

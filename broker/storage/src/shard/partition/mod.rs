@@ -74,6 +74,8 @@ pub struct Partition {
     grown: bool,
     /// a sync is in progress, and more may have been appended since it began
     pub(super) is_syncing: bool,
+    /// For a replica that a reassignment adds: the high watermark of its leader's last answer, or -1 before the first one.
+    joins_at: Option<i64>,
     /// the control thread knows that its directory has failed
     pub(super) failure_reported: bool,
     /// the control thread knows that a write has found the disk full
@@ -109,6 +111,7 @@ impl Partition {
             newly_committed: false,
             grown: false,
             is_syncing: false,
+            joins_at: None,
             failure_reported: false,
             full_disk_reported: false,
             bytes_to_recover: 0,
@@ -182,6 +185,7 @@ impl Partition {
         let leader = assigned.leader;
         let epoch = assigned.leader_epoch;
         self.role = Role::Follower { leader, epoch };
+        self.joins_at = None;
         self.leaders_purgeable_end = 0;
         self.is_of_former_topic = false;
         self.room.on_new_epoch();
@@ -413,6 +417,7 @@ impl Partition {
         }
 
         self.check_epoch(leader_epoch, epoch)?;
+        self.note_joining(high_watermark, epoch);
         let first = self.log.log_end();
         self.append_or_drop(records, high_watermark, now_ms)?;
         let end = self.log.log_end();

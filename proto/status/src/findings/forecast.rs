@@ -6,8 +6,8 @@ use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, Describe
 use proto::kafka::types::{TaggedField, Tags};
 use serde::{Deserialize, Serialize};
 
-/// Compacted topics do not count.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Compacted topics count only for `overgrown`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Forecast {
     /// `log.dir.limit`
@@ -20,6 +20,9 @@ pub struct Forecast {
     pub full_in_ms: Option<u64>,
     /// partitions that are led here, and whose followers have records that the limit has deleted here
     pub shorter_leaders: usize,
+    /// The partitions that grow beyond `retention.bytes`, because that limit waits for their compaction.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub overgrown: Vec<String>,
 }
 
 impl Forecast {

@@ -28,9 +28,10 @@ struct Deleted {
 }
 
 impl RetentionReport {
-    /// Applies retention to a log.
-    pub fn apply(&self, log: &mut Log, clock: &AgeClock) -> Result<(), LogError> {
-        for limit in retention_limits(log) {
+    /// Applies retention to a log. `retention.bytes` counts only with `by_size`.
+    pub fn apply(&self, log: &mut Log, by_size: bool, clock: &AgeClock) -> Result<(), LogError> {
+        let applies = |limit: &Limit| by_size || !matches!(limit, Limit::Bytes(_));
+        for limit in retention_limits(log).into_iter().filter(applies) {
             let size = log.size();
             let segments = delete_beyond(log, limit, clock)?;
             if segments == 0 {

@@ -59,6 +59,10 @@ impl Cleaner {
         self.lock().uncleanable.remove(partition);
     }
 
+    pub(in crate::shard) fn has_failed(&self, partition: &TopicPartition) -> bool {
+        self.lock().uncleanable.contains_key(partition)
+    }
+
     /// Whether this thread should continue.
     pub(in crate::shard) fn should_run(state: &State, thread: usize) -> bool {
         !state.is_stopping && thread < state.settings.threads

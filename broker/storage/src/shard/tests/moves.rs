@@ -562,7 +562,7 @@ fn old_log_stays_if_the_new_folder_does_not_have_its_records() {
 }
 
 /// Appends a record, and ends its segment.
-async fn put(shards: &Shards, key: &[u8], value: Option<&[u8]>) {
+pub(super) async fn put(shards: &Shards, key: &[u8], value: Option<&[u8]>) {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(1_700_000_000_000, Some(key), value, std::iter::empty());
     let records = builder.build().unwrap().into();

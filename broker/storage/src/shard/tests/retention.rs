@@ -172,3 +172,63 @@ fn records_of_this_run_expire_while_the_start_is_doubted() {
         assert_eq!(world.retain(WRITTEN_MS + running_ms as i64), log_start);
     }
 }
+
+#[test]
+fn size_limit_waits_while_compaction_is_due_or_has_failed() {
+    for (min_cleanable_ratio, has_failed) in [(0.5, false), (1.0, true), (1.0, false)] {
+        let config = LogConfig { retention_bytes: 1, min_cleanable_ratio, ..removing_all() };
+        let mut world = World::new(LogConfig { retention_ms: 1000, ..config });
+        world.change(move |hosted| {
+            let mut cleaner = hosted.context.cleaner.lock();
+            cleaner.running.insert(0);
+            if has_failed {
+                let mark = shared::cleaner::Uncleanable { dir: PathBuf::new(), bytes: 0 };
+                cleaner.uncleanable.insert(tp(0), mark);
+            }
+        });
+
+        if has_failed || min_cleanable_ratio < 1.0 {
+            world.assert_keeps(WRITTEN_MS, "waits for its compaction");
+        } else {
+            assert_eq!(world.retain(WRITTEN_MS), 2);
+        }
+        assert_eq!(world.retain(WRITTEN_MS + 2000), 3, "retention.ms never waits");
+    }
+}
+
+#[test]
+fn size_limit_applies_after_each_compaction() {
+    let dir = tempfile::tempdir().unwrap();
+    let cleaner = CleanerSettings {
+        backoff: Duration::from_secs(3600),
+        dedupe_buffer: 1 << 16,
+        ..Default::default()
+    };
+    let settings =
+        LogManagerSettings { cleaner, initial_task_delay: Duration::MAX, ..Default::default() };
+    let dirs = LogDirs::open(&[dir.path().to_owned()]).unwrap();
+    let manager = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
+    let shards = manager.shards();
+    run(async {
+        moves::until("the cleaner", async || shards.cleaner().lock().last_run.is_some()).await;
+        lead(&manager, 0).await;
+        for key in b"abcccc" {
+            moves::put(shards, &[*key], Some(&[0; 1000])).await;
+        }
+    });
+
+    let limit = |hosted: &mut Partition| {
+        let config = LogConfig { retention_bytes: 2000, retention_ms: -1, ..removing_all() };
+        hosted.set_config(LogConfig { segment_bytes: 1500, ..config });
+        Ok(())
+    };
+    shards.blocking_run_on(&tp(0), limit).unwrap();
+    assert_eq!(shards.forecasts()[0].1.overgrown, ["t-0"]);
+
+    run(moves::until("the deletion of only the first key", async || {
+        shards.configure_cleaner(cleaner).unwrap();
+        shards.run_on(tp(0), |hosted| Ok(hosted.log.log_start() == 1)).await.unwrap().unwrap()
+    }));
+    assert!(shards.forecasts()[0].1.overgrown.is_empty());
+    manager.close(BrokerEpoch(1));
+}

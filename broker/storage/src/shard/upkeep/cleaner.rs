@@ -16,7 +16,7 @@ use proto_runtime::process::disk_space::Volume;
 
 use crate::log::{
     CleanError, CleanedSegment, CleanerHost, DirtyRange, FromFiles, HoldCost, Job, JobKind, LastOf,
-    LogSummary, Stats, file, last_of_producers, remove_unfinished,
+    LogSummary, RetentionReport, Stats, file, last_of_producers, remove_unfinished,
 };
 use crate::shard::serve::command::Command;
 use crate::shard::serve::shards::Shards;
@@ -332,7 +332,7 @@ impl Thread {
         true
     }
 
-    /// Syncs the new segments' names to stable storage before anything relies on them.
+    /// Syncs the new segments' names to stable storage before anything relies on them, and applies retention.
     fn finish(
         &self,
         partition: &TopicPartition,
@@ -344,6 +344,14 @@ impl Thread {
         let summary = summary.clone();
         let reported = self.shards.blocking_run_on(partition, move |hosted| {
             hosted.log.record_cleaned(&summary, end, stats.deletion_bytes);
+
+            // The compaction of a busy log is always due, so the timer would never apply `retention.bytes`.
+            let is_installed = hosted.log.cleaned_to() == Some(end);
+            if is_installed && hosted.exceeded_bytes().is_some() {
+                let report = RetentionReport::default();
+                hosted.retain(&report, true, &hosted.context.clock_watch.read(now_ms()))?;
+                report.record();
+            }
             Ok(())
         });
         reported.map_err(|_| CleanError::GivenUp)

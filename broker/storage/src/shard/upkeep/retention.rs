@@ -4,7 +4,7 @@ use broker_common::clock::AgeClock;
 use broker_common::ids::BrokerId;
 
 use crate::log::{
-    JobKind, LogError, RetentionReport, delete_emptied_segments, describe_kept, explain_kept,
+    DirtyRange, FromFiles, JobKind, LogError, RetentionReport, delete_emptied_segments, describe_kept, explain_kept,
 };
 use crate::mutants::{self, Mutant};
 use crate::shard::partition::{Partition, Role};
@@ -62,12 +62,42 @@ impl Partition {
         self.log.config().compact && is_ready() && !self.is_paused()
     }
 
-    /// Deletes the segments that are beyond the log's limits.
+    /// Returns `retention.bytes`, if this compacted log is larger.
+    pub(super) fn exceeded_bytes(&self) -> Option<u64> {
+        let config = self.log.config();
+        let limit = u64::try_from(config.retention_bytes).ok()?;
+        (config.compact && config.delete && self.log.size() > limit).then_some(limit)
+    }
+
+    /// Whether `retention.bytes` waits, because superseded values may have pushed live keys beyond it.
+    pub(in crate::shard) fn awaits_compaction(&self, clock: &AgeClock) -> bool {
+        let cleaner = &self.context.cleaner;
+        if self.exceeded_bytes().is_none() || cleaner.lock().running.is_empty() {
+            return false;
+        }
+        if cleaner.has_failed(&self.name) || cleaner.lock().busy.contains(&self.name) {
+            return true;
+        }
+
+        let summary = self.log.summary();
+        let dirty = DirtyRange::from_summary(&summary, clock, &mut FromFiles(&summary));
+        dirty.ok().is_none_or(|dirty| dirty.is_due(summary.config.min_cleanable_ratio))
+    }
+
+    /// Whether the log grows because of that wait. It may double between two ordinary compactions.
+    pub(super) fn is_overgrown(&self, wall_ms: i64) -> bool {
+        let Some(limit) = self.exceeded_bytes() else { return false };
+        let is_unusual = self.context.cleaner.has_failed(&self.name) || self.log.size() / 2 > limit;
+        is_unusual && self.awaits_compaction(&self.context.clock_watch.read(wall_ms))
+    }
+
+    /// Deletes the segments that are beyond the log's limits. `retention.bytes` counts only with `by_size`.
     ///
     /// Premise: the log has a role and known settings.
     pub(in crate::shard) fn retain(
         &mut self,
         report: &RetentionReport,
+        by_size: bool,
         clock: &AgeClock,
     ) -> Result<(), LogError> {
         let job = JobKind::Retention { is_compacted: self.log.config().compact };
@@ -77,7 +107,7 @@ impl Partition {
         if self.context.full.contains_log(self.log.dir()) {
             delete_emptied_segments(&mut self.log, clock.wall_ms())?;
         }
-        report.apply(&mut self.log, clock)
+        report.apply(&mut self.log, by_size, clock)
     }
 
     /// Explains why the oldest segment is not deleted at this time of day.
@@ -93,7 +123,12 @@ impl Partition {
             return Ok(describe_kept(&self.log, "retention waits for its move to another disk"));
         }
 
-        let kept = explain_kept(&mut self.log, &self.context.clock_watch.read(wall_ms))?;
+        let clock = self.context.clock_watch.read(wall_ms);
+        if self.awaits_compaction(&clock) {
+            return Ok(describe_kept(&self.log, "retention.bytes waits for its compaction"));
+        }
+
+        let kept = explain_kept(&mut self.log, &clock)?;
         Ok(kept + &self.explain_limit())
     }
 }

@@ -285,7 +285,10 @@ impl Worker {
     pub(super) fn retain(&mut self, wall_ms: i64) {
         let report = RetentionReport::default();
         let clock = self.context.clock_watch.read(wall_ms);
-        self.for_each_partition("retention", |hosted| hosted.retain(&report, &clock));
+        self.for_each_partition("retention", |hosted| {
+            let by_size = !hosted.awaits_compaction(&clock);
+            hosted.retain(&report, by_size, &clock)
+        });
         report.record();
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use broker_common::config::DiskLimit;
-use proto_runtime::format::text::{format_count, format_duration, format_size};
+use proto_runtime::format::text::{format_count, format_duration, format_first_names, format_size};
 use proto_status::doctor::facts::{DAY_MS, Facts, LogDir};
 use proto_status::findings::{Finding, Level, Rule};
 
@@ -16,7 +16,20 @@ pub(super) fn check_forecasts(facts: &Facts) -> Vec<Finding> {
     }
 
     let dirs = facts.kafka().into_iter().flat_map(|kafka| &kafka.log_dirs);
-    dirs.filter_map(forecast_finding).chain(check_exemptions(facts)).collect()
+    let findings = dirs.flat_map(|dir| [forecast_finding(dir), overgrown_finding(dir)]);
+    findings.flatten().chain(check_exemptions(facts)).collect()
+}
+
+fn overgrown_finding(dir: &LogDir) -> Option<Finding> {
+    let forecast = dir.forecast.as_ref().filter(|forecast| !forecast.overgrown.is_empty())?;
+    let sentence = format!(
+        "retention.bytes does not limit {} on broker {}, because it waits for a compaction",
+        format_first_names(forecast.overgrown.iter().cloned()),
+        dir.broker
+    );
+    let command = "search that broker's log for \"cannot be compacted\". Without such a line, the cleaner is behind, or waits \
+                   for a move between disks";
+    Some(Rule::Retention.finding(Level::Warning, sentence, command))
 }
 
 /// Finds entries of the exempt topics that protect nothing.
@@ -45,7 +58,7 @@ fn check_exemptions(facts: &Facts) -> Option<Finding> {
 }
 
 fn forecast_finding(dir: &LogDir) -> Option<Finding> {
-    let forecast = dir.forecast?;
+    let forecast = dir.forecast.as_ref()?;
     let reach = format_duration(forecast.reach_ms?);
     let end = match forecast.full_in_ms {
         None => "does not fill".to_owned(),

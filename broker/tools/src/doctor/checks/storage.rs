@@ -80,7 +80,7 @@ pub(super) fn check_disk_plan(facts: &Facts) -> Vec<Finding> {
     let dirs = kafka
         .log_dirs
         .iter()
-        .filter(|dir| dir.forecast.is_none_or(|forecast| forecast.limit_bytes.is_none()));
+        .filter(|dir| dir.forecast.as_ref().is_none_or(|forecast| forecast.limit_bytes.is_none()));
     dirs.filter_map(|dir| disk_plan_finding(facts, &topics, dir)).collect()
 }
 

@@ -101,6 +101,11 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     ("retention", |f| lines(f, Kind::Broker, "log.retention.ms", "168"), "is 168 milliseconds"),
     (
         "retention",
+        |f| kafka(f).log_dirs[0].forecast.get_or_insert_default().overgrown.push("test-0".into()),
+        "does not limit test-0",
+    ),
+    (
+        "retention",
         |f| settings(f).retention_ms = Some(168),
         "test keeps its records for 168 milliseconds",
     ),

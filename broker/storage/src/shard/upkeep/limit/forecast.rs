@@ -28,6 +28,8 @@ struct LogFacts {
     is_limited: bool,
     is_shortened: bool,
     has_longer_replica: bool,
+    /// The name of a log that grows beyond `retention.bytes`.
+    overgrown: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -98,14 +100,17 @@ impl Shards {
             is_limited: hosted.is_limited(),
             is_shortened: hosted.log.is_shortened(),
             has_longer_replica: hosted.longer_replica().is_some(),
+            overgrown: hosted.is_overgrown(now_ms()).then(|| hosted.name.to_string()),
         });
 
-        all.retain(|log| !log.config.compact);
         all.sort_by_key(|log| Reverse(log.bytes));
         let describe = |dir: &Path| {
             let volume = Volume::read(dir).ok()?;
             let here = all.iter().filter(|log| log.first_file.ancestors().nth(2) == Some(dir));
+            let overgrown = here.clone().filter_map(|log| log.overgrown.clone()).collect();
+            let here = here.filter(|log| !log.config.compact);
             let mut forecast = Forecast {
+                overgrown,
                 limit_bytes: rules.size.bytes_of(volume.total_bytes),
                 shorter_leaders: here.clone().filter(|log| log.has_longer_replica).count(),
                 ..Forecast::default()

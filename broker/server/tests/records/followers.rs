@@ -17,6 +17,7 @@ use proto::kafka::messages::produce::ProduceRequest;
 use proto::kafka::messages::update_metadata::{
     UpdateMetadataBroker, UpdateMetadataEndpoint, UpdateMetadataRequest,
 };
+use proto::records::{Batches, set_base_offset};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::fetch::{fetch, texts};
@@ -380,4 +381,67 @@ async fn records_are_deleted_when_all_replicas_have_deleted_them() {
     let (_, second) = client.receive::<DeleteRecordsRequest>(1).await;
     let second = &second.topics[0].partitions[0];
     assert_eq!((second.error_code, second.low_watermark), (ErrorCode::NONE, 1));
+}
+
+#[tokio::test]
+async fn follower_lists_its_offsets_only_for_the_debugging_id() {
+    let server = start();
+    server.topic("t", 1, LogConfig::default(), false).await;
+    let mut client = server.client().await;
+    client.produce("t", values(&["a", "b"])).await;
+    let role = broker_storage::partition::Assignment {
+        leader: BrokerId(2),
+        leader_epoch: LeaderEpoch(4),
+        ..Default::default()
+    };
+    with(&server, move |p| p.become_follower(&role)).await;
+
+    for (version, replica_id) in [(0, -2), (5, -2), (0, -1), (5, -1), (5, 3)] {
+        let partitions = vec![ListOffsetsPartition { timestamp: -1, ..Default::default() }];
+        let topics = vec![ListOffsetsTopic { name: "t".into(), partitions, ..Default::default() }];
+        let request = ListOffsetsRequest { replica_id, topics, ..Default::default() };
+        let found = client.call(version, &request).await.topics.remove(0).partitions.remove(0);
+        match (version, replica_id) {
+            (0, -2) => assert_eq!(found.old_style_offsets, [2]),
+            (_, -2) => assert_eq!((found.offset, found.leader_epoch), (2, 4)),
+            _ => assert_eq!(found.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        }
+    }
+}
+
+#[tokio::test]
+async fn one_fetch_passes_all_rows_of_empty_batches_and_only_followers_get_them() {
+    let server = start();
+    server.topic("t", 1, LogConfig { down_conversion: false, ..LogConfig::default() }, false).await;
+    let mut stored = Vec::new();
+    for offset in 0..30 {
+        let mut batch = values(&["a"]).to_vec();
+        set_base_offset(&mut batch, offset);
+        if offset % 3 > 0 {
+            // Only the header stays, with its new length, count and checksum.
+            batch.truncate(61);
+            batch[8..12].copy_from_slice(&49_i32.to_be_bytes());
+            batch[57..].fill(0);
+            let crc = proto::checksum::crc32c(&batch[21..]);
+            batch[17..21].copy_from_slice(&crc.to_be_bytes());
+        }
+        stored.extend(batch);
+    }
+    with(&server, |p| {
+        p.log.append_as_follower(&stored.into(), 0).unwrap();
+        p.log.set_high_watermark(30);
+    })
+    .await;
+
+    let mut client = server.client().await;
+    for (request, counts) in [
+        (fetch("t", 0), vec![1; 10]),
+        (fetch("t", 1), vec![1; 9]),
+        (fetch("t", 28), vec![0]),
+        (replicate("t", 0), [1, 0, 0].repeat(10)),
+    ] {
+        let found = answer(&mut client, 10, &request).await;
+        let batches = Batches::new(found.records.bytes().unwrap());
+        assert_eq!(Vec::from_iter(batches.map(|batch| batch.unwrap().header.count)), counts);
+    }
 }

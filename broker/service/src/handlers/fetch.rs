@@ -363,16 +363,17 @@ impl Fetch {
             return error_partition(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
         }
 
+        let old_magic = convert::max_magic_for(self.call.api_version);
         let records = match plan.file {
-            Some(file) if len > 0 => match convert::max_magic_for(self.call.api_version) {
-                None => match plan.copy.filter(|copy| len <= copy.len()) {
+            Some(file) if len > 0 => match old_magic {
+                None if !plan.has_empty_row => match plan.copy.filter(|copy| len <= copy.len()) {
                     Some(copy) => Records::Bytes(copy.slice(..len)),
                     None => self.stored_records(file, plan.position, len, plan.in_memory),
                 },
                 Some(_) if !plan.down_conversion => {
                     return error_partition(ErrorCode::UNSUPPORTED_VERSION);
                 }
-                Some(magic) => {
+                magic => {
                     let stored = Stored {
                         file,
                         position: plan.position,
@@ -436,12 +437,12 @@ impl Fetch {
         Records::Region(Region { file, position, len, in_memory })
     }
 
-    /// Records rewritten for an old client.
+    /// Records rewritten for an old client, or without their empty batches.
     async fn convert_records(
         &mut self,
         one: &Wanted,
         mut stored: Stored,
-        magic: u8,
+        magic: Option<u8>,
     ) -> Result<Records, ErrorCode> {
         let broker = self.call.broker.clone();
         let (len, share) =
@@ -456,6 +457,7 @@ impl Fetch {
         let begun = Instant::now();
         let read = stored.len;
         match stored.convert(magic, &broker.conversions, share).await {
+            Ok(bytes) if magic.is_none() => Ok(Records::Bytes(bytes)),
             Ok(bytes) => {
                 let account = &mut self.call.account;
                 account.record_conversion(begun.elapsed(), read + bytes.len());

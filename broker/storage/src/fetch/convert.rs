@@ -1,5 +1,5 @@
 //! Records for clients of Fetch v0 to v3, which know formats v0 or v1 only: read from the file and
-//! rewritten, the one case in which the broker looks into what it sends. Mirrors
+//! rewritten. So are the records around a row of empty batches. Mirrors
 //! org.apache.kafka.common.record.LazyDownConversionRecords.
 //!
 //! Java rewrites as the socket takes bytes. Here an answer is rewritten at once, and all that wait to be
@@ -113,20 +113,37 @@ pub struct Stored {
 }
 
 impl Stored {
-    /// Reads and rewrites in its turn, on a thread that may block.
+    /// Reads and rewrites in its turn, on a thread that may block. Without a `magic` it only drops empty batches.
     pub async fn convert(
         self,
-        magic: u8,
+        magic: Option<u8>,
         conversions: &Conversions,
         share: Share,
     ) -> Result<Bytes, ConvertError> {
         let turn = conversions.turns.clone().acquire_owned().await;
         let work = tokio::task::spawn_blocking(move || {
             let _turn = turn;
-            let bytes = self.read_and_convert(magic)?;
+            let bytes = match magic {
+                Some(magic) => self.read_and_convert(magic)?,
+                None => self.read_without_empty_batches()?,
+            };
             Ok(Bytes::from_owner(ReservedRecords { bytes, _share: share }))
         });
         work.await.unwrap_or_else(|e| Err(io::Error::other(e).into()))
+    }
+
+    /// Keeps the first batch in any case, so that the consumer advances.
+    fn read_without_empty_batches(&self) -> io::Result<Vec<u8>> {
+        let mut stored = vec![0; self.len];
+        self.file.read_exact_at(&mut stored, self.position)?;
+
+        let mut kept = Vec::with_capacity(self.len);
+        for batch in Batches::new(&stored).map_while(Result::ok) {
+            if batch.header.count > 0 || kept.is_empty() {
+                kept.extend_from_slice(batch.bytes);
+            }
+        }
+        Ok(kept)
     }
 
     fn read_and_convert(&self, magic: u8) -> Result<Vec<u8>, ConvertError> {

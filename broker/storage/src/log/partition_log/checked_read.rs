@@ -85,14 +85,6 @@ pub(super) struct Span {
     pub(super) may_have_empty_row: bool,
 }
 
-impl Span {
-    /// Ends the span before one of its batches.
-    pub(super) fn end_before(&mut self, batch: BatchPosition) {
-        self.checked =
-            Some(CheckedEnd { position: batch.position, next_offset: batch.first_offset });
-    }
-}
-
 /// The intact batches that a walk has passed.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::log) struct Walked {
@@ -152,7 +144,7 @@ impl Log {
     }
 
     /// Fails if an offset lies in a known hole.
-    pub(in crate::log) fn check_not_missing(&self, offset: i64) -> Result<(), LogError> {
+    pub(crate) fn check_not_missing(&self, offset: i64) -> Result<(), LogError> {
         let contains = |range: &&DamagedRange| range.offsets.contains(&offset);
         if let Some(range) = self.state.start.lost().filter(contains) {
             return Err(self.missing_error(range));

@@ -63,6 +63,8 @@ pub struct ReadPlan {
     pub aborted: Option<Vec<AbortedTxn>>,
     /// these bytes are not of the newest segment that the reader may see: more follow at once
     pub more_segments: bool,
+    /// A consumer would get two empty batches in a row, at which kafka-go panics.
+    pub has_empty_row: bool,
     /// the topic lets records be rewritten for old clients
     pub down_conversion: bool,
     /// the topic stores everything in zstd
@@ -133,6 +135,7 @@ impl Log {
             offsets_per_byte: 0.0,
             aborted: (isolation == Isolation::TxnCommitted).then(Vec::new),
             more_segments: false,
+            has_empty_row: false,
             down_conversion: self.state.config.down_conversion,
             zstd: self.state.config.compression == Some(Compression::Zstd),
             diverging: None,
@@ -203,13 +206,14 @@ impl Log {
         }
 
         let span = self.avoid_empty_batches(found, &mut limits)?;
-        self.plan_span(span, &limits, min_one_batch)
+        let has_empty_row = self.find_empty_row(span, &limits)?.is_some();
+        Ok(ReadPlan { has_empty_row, ..self.plan_span(span, &limits, min_one_batch)? })
     }
 
-    /// Moves a consumer past the empty batches at its offset, and ends its answer before the next row of them.
+    /// Moves a consumer past the empty batches at its offset.
     ///
     /// Such batches end compacted segments and cover accepted losses, where Apache's broker has none. Many programs stop at an
-    /// answer without records, old clients repeat its offset for ever, and kafka-go panics at two empty batches in a row.
+    /// answer without records, and old clients repeat its offset for ever.
     fn avoid_empty_batches(
         &mut self,
         mut span: Span,
@@ -237,11 +241,6 @@ impl Log {
                 }
                 Err(error) => return Err(error),
             }
-        }
-
-        let row = self.find_empty_row(span, limits)?;
-        if let Some([first, _]) = row.filter(|[first, _]| first.position > span.first.position) {
-            span.end_before(first);
         }
         Ok(span)
     }

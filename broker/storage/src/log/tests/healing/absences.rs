@@ -132,9 +132,11 @@ fn replica_that_has_caught_up_serves_no_row_of_empty_batches() {
     replica.follow(&mut leader);
 
     let has_row = |log: &mut Log, offset, isolation| {
-        let bytes = send(&log.read(offset, 1000, isolation, true, Disk::Wait).unwrap());
+        let plan = log.read(offset, 1000, isolation, true, Disk::Wait).unwrap();
+        let bytes = send(&plan);
         let counts = Vec::from_iter(Batches::new(&bytes).map(|batch| batch.unwrap().header.count));
-        counts.windows(2).any(|pair| pair == [0, 0])
+        // The fetch removes the rows that its plan announces.
+        !plan.has_empty_row && counts.windows(2).any(|pair| pair == [0, 0])
     };
     assert!(has_row(&mut replica.log, 0, Isolation::LogEnd));
     assert_eq!(replica.table(), leader.table());

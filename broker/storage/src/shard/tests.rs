@@ -450,7 +450,8 @@ fn epochs_of_readers_are_checked() {
         let far = manager.shards().read(vec![read(0, 5)], None).await.unwrap().pop().unwrap();
         assert_eq!(far.unwrap_err().code().0, 1);
         let queries = vec![(tp(0), OffsetQuery::Latest(Isolation::HighWatermark), None)];
-        let found = manager.shards().list_offsets(queries, false).await.unwrap().pop().unwrap().unwrap();
+        let found =
+            manager.shards().list_offsets(queries, false).await.unwrap().pop().unwrap().unwrap();
         assert!(matches!(found, OffsetsFound::One(Some(t)) if t.offset == 0));
     });
     manager.close(BrokerEpoch::NONE);

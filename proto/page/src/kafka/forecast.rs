@@ -6,7 +6,8 @@ use super::LogDir;
 use crate::{Cell, Query, Table};
 
 pub(super) fn table(query: &Query, dirs: &[LogDir]) -> Table {
-    let known = Vec::from_iter(dirs.iter().filter_map(|dir| Some((&dir.path, dir.forecast.as_ref()?))));
+    let known =
+        Vec::from_iter(dirs.iter().filter_map(|dir| Some((&dir.path, dir.forecast.as_ref()?))));
     let duration = |ms| Cell::Text(format_duration(ms));
     let row = |at: usize| {
         let (path, forecast) = known[at];

@@ -157,12 +157,21 @@ pub(in crate::log) fn remove_unfinished_cut(partition_dir: &Path) {
 
 /// Copies the cuts of a log into the folder of its copy in another log directory. Durable when it returns.
 pub(crate) fn copy_cuts(from: &Path, to: &Path) -> io::Result<()> {
+    let read_note =
+        |cut: &Path| file::read_if_exists(&cut.join(NOTE_FILE)).map(Option::unwrap_or_default);
     let cuts = with_descriptor(from, set_aside::list)?;
     for cut in &cuts {
-        let target = to.join(cut.path.strip_prefix(from).map_err(io::Error::other)?);
-        if cut.number.is_none() {
+        let mut target = to.join(cut.path.strip_prefix(from).map_err(io::Error::other)?);
+        let Some(mut number) = cut.number else {
             file::copy(&cut.path, &target)?;
             continue;
+        };
+
+        // The copy may have another cut with this number. A crash can have shortened the note of the same one.
+        let note = read_note(&cut.path)?;
+        while !note.starts_with(&read_note(&target)?) {
+            number = number.wrapping_add(1);
+            target.set_file_name(number.to_string());
         }
 
         let names = match file::list(&cut.path, false) {

@@ -32,7 +32,7 @@ pub struct LogSummary {
     /// The checksums of all indexes of aborted transactions, the active one's included, if each has one.
     pub(in crate::log) txn_checksums: Option<Vec<TxnChecksum>>,
     pub(in crate::log) lineage: Lineage,
-    pub(in crate::log) rewrites: Rewrites,
+    pub(crate) rewrites: Rewrites,
 }
 
 /// A segment that takes the place of others.
@@ -78,7 +78,7 @@ impl Log {
     /// Returns whether the log was neither truncated nor copied again since the summary.
     fn continues(&self, summary: &LogSummary) -> bool {
         self.state.segments.lineage() == summary.lineage
-            && !self.state.rewrites().voids_compaction(summary.rewrites)
+            && self.state.rewrites() == summary.rewrites
     }
 
     /// End of the records that no truncation can remove. If the log was opened with uncommitted records, any transaction

@@ -181,6 +181,12 @@ impl Log {
         self.state.segments.iter().map(Segment::size).sum()
     }
 
+    /// Returns the bytes of the segment with this offset, and of all later ones.
+    pub(crate) fn size_from(&self, offset: i64) -> u64 {
+        let first = self.state.segments.index_of(offset).unwrap_or(0);
+        self.state.segments.range(first..).map(Segment::size).sum()
+    }
+
     /// Base offset of the first segment.
     pub fn first_segment(&self) -> i64 {
         self.state.first_segment()
@@ -415,6 +421,7 @@ impl Log {
     /// Copies the state that is not in the records from `other`, which this log replaces at the end of a move.
     pub fn inherit_state_from(&mut self, other: &Self) -> Result<(), LogError> {
         self.state.config = other.state.config.clone();
+        self.state.cleaned_to = other.state.cleaned_to;
         self.flush_times = other.flush_times.clone();
         self.sole_isr = other.sole_isr;
         self.set_aside = other.set_aside;

@@ -164,9 +164,8 @@ impl Log {
         cause: Cause,
         now_ms: i64,
     ) -> Result<Option<(Scope, Note)>, LogError> {
-        // Premise: records below the log's start are deleted, and the copy of a move has only records of its original.
-        let has_nothing_to_keep = offset.max(self.log_start()) >= self.state.log_end
-            || self.state.dir.to_string_lossy().ends_with("-future");
+        // Premise: records below the log's start are deleted.
+        let has_nothing_to_keep = offset.max(self.log_start()) >= self.state.log_end;
         if has_nothing_to_keep
             || self.set_aside.is_off
             || mutants::is_active(Mutant::CutWithoutCopy)

@@ -65,8 +65,6 @@ pub(crate) struct HoldCost {
     pub(crate) deletion_bytes_of_all_logs: u64,
     /// The room that the disk has until it counts as full.
     pub(crate) spare_bytes: u64,
-    /// The log is being copied to another log directory.
-    pub(crate) is_moving: bool,
 }
 
 impl HoldCost {
@@ -79,9 +77,7 @@ impl HoldCost {
         let threatens_disk = self.deletion_bytes_of_all_logs > self.spare_bytes / PART_OF_LIMIT;
         let threatens_keys = self.retention_bytes.is_some_and(is_near);
 
-        // A move starts over after a purge. A log on a nearly full disk, or at its retention.bytes, must still be able to move.
-        let outweighs_move = (outgrows_log && threatens_disk) || (held > rest && threatens_keys);
-        if held <= ALWAYS_HELD_BYTES || (self.is_moving && !outweighs_move) {
+        if held <= ALWAYS_HELD_BYTES {
             None
         } else if outgrows_log {
             Some("they are larger than the rest of the log")
@@ -216,12 +212,8 @@ mod tests {
                 retention_bytes,
                 deletion_bytes_of_all_logs: of_all_logs,
                 spare_bytes: 1000 * MB,
-                is_moving: false,
             };
             assert_eq!(cost.find_excess().is_some(), is_given_up, "{cost:?}");
-
-            let in_move = HoldCost { is_moving: true, ..cost }.find_excess();
-            assert_eq!(in_move.is_some(), retention_bytes == Some(3 * MB), "{cost:?}");
         }
     }
 }

@@ -18,8 +18,6 @@ pub(crate) enum JobKind {
     /// The cleaner considers the log, and reports it if it cannot be compacted.
     CleanerVisit,
     Compaction,
-    /// A compaction removes tombstones and markers.
-    Purge,
     /// A repair derives the producers or the aborted transactions again.
     Replay,
     /// A repair copies a compacted log from another replica.
@@ -45,13 +43,12 @@ impl JobKind {
     fn waits_for(self) -> &'static [Activity] {
         match self {
             Self::Retention { is_compacted: false } => &[],
-            // A move holds tombstones, which must not push live keys beyond `retention.bytes`. Apache's broker pauses here too.
+            // Superseded values must not push live keys beyond `retention.bytes`. Apache's broker pauses here too.
             Self::Retention { is_compacted: true } => &[Activity::Move],
-            Self::CleanerVisit => &[Activity::Check],
+            // The copy of a move would keep the values of purged tombstones.
+            Self::CleanerVisit => &[Activity::Check, Activity::Move],
             // Compaction would hide damage, or disturb a check.
             Self::Compaction => &[Activity::Repair, Activity::Check],
-            // The copy of a move would keep the values of purged tombstones. `HoldCost` bounds this wait.
-            Self::Purge => &[Activity::Move],
             // A replay builds on earlier batches, and damage among those would mislead it again.
             Self::Replay => &[Activity::Repair, Activity::BegunCopy],
             // The comparison has to know all holes.
@@ -74,22 +71,9 @@ impl JobKind {
     }
 }
 
-/// The changes that jobs have made to the older records of a log. A long job compares them at its end.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Rewrites {
-    copy_count: u32,
-    purged_end: i64,
-}
-
-impl Rewrites {
-    pub(crate) fn voids_compaction(self, at_start: Self) -> bool {
-        self.copy_count != at_start.copy_count
-    }
-
-    pub(crate) fn voids_move(self, at_start: Self) -> bool {
-        self.copy_count != at_start.copy_count || self.purged_end > at_start.purged_end
-    }
-}
+/// The number of times that a repair has replaced the older records of a log. A long job compares it at its end.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Rewrites(u32);
 
 impl LogState {
     /// Returns whether a job that never waits for a move may run now.
@@ -99,6 +83,6 @@ impl LogState {
     }
 
     pub(crate) fn rewrites(&self) -> Rewrites {
-        Rewrites { copy_count: self.damage.copy_count, purged_end: self.purged.end() }
+        Rewrites(self.damage.copy_count)
     }
 }

@@ -109,7 +109,7 @@ fn uncommitted_tail_is_kept_and_marked() {
 }
 
 #[test]
-fn copy_of_a_move_gets_the_cuts_of_its_original_and_makes_none() {
+fn copy_of_a_move_gets_the_cuts_of_its_original_and_keeps_its_own() {
     let (dir, mut log) = filled(18, 100);
     truncate_to(&mut log, 6, NOW).unwrap();
     let other = tempfile::tempdir().unwrap();
@@ -120,7 +120,7 @@ fn copy_of_a_move_gets_the_cuts_of_its_original_and_makes_none() {
     truncate_to(&mut copy, 0, NOW).unwrap();
     for _ in 0..2 {
         copy_cuts(dir.path(), &folder).unwrap();
-        assert_eq!(all_set_aside(&folder), Vec::from_iter(6..18));
+        assert_eq!(all_set_aside(&folder), Vec::from_iter((0..1).chain(6..18)));
     }
 }
 

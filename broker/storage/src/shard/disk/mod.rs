@@ -4,7 +4,7 @@ pub(super) mod checkpoints;
 pub(super) mod empty_logs;
 pub(super) mod flusher;
 pub(super) mod folders;
-mod future_log;
+pub(super) mod future_log;
 mod high_watermarks;
 pub(super) mod moves;
 pub(super) mod removal;

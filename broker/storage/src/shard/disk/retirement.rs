@@ -101,6 +101,11 @@ impl Dirs {
 
         let is_renamed = match fate {
             Fate::Deleted => file::overlay::rename_deleted(folder, &to)?,
+            // Premise: another disk has the log. The longer name may need a block that this disk does not have.
+            Fate::Moved => match file::rename_if_exists(folder, &to) {
+                Err(error) if file::is_full(&error) => file::remove_dir(folder).map(|()| false)?,
+                renamed => renamed?,
+            },
             _ => file::rename_if_exists(folder, &to)?,
         };
         if self.folders().remove(folder) {

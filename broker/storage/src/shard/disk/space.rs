@@ -3,6 +3,7 @@
 //! with it.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,6 +20,27 @@ const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Interval of retention while a directory is full.
 pub(in crate::shard) const RETAIN_EVERY: Duration = Duration::from_secs(10);
+
+/// Free space above `log.dir.min.free.bytes` for what arrives during a pass of the limit. A small disk keeps one part in `HEADROOM_PART`.
+const MAX_HEADROOM_BYTES: u64 = 256 << 20;
+const HEADROOM_PART: u64 = 8;
+
+/// Returns the free space that the limit keeps above `log.dir.min.free.bytes`.
+pub(in crate::shard) fn headroom_of(volume: &Volume) -> u64 {
+    MAX_HEADROOM_BYTES.min(volume.total_bytes / HEADROOM_PART)
+}
+
+/// Returns the bytes that the files below a folder take on the disk. Unreadable ones do not count, which deletes less.
+pub(in crate::shard) fn measure_folder(folder: &Path) -> u64 {
+    const BLOCK_BYTES: u64 = 512;
+
+    let measure = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(found) if found.is_dir() => measure_folder(&entry.path()),
+        Ok(found) => found.blocks() * BLOCK_BYTES,
+        Err(_) => 0,
+    };
+    std::fs::read_dir(folder).into_iter().flatten().flatten().map(measure).sum()
+}
 
 #[derive(Debug, Default)]
 pub(in crate::shard) struct WatchedDir {

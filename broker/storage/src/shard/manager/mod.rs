@@ -163,7 +163,7 @@ impl LogManager {
         shards.configure_cleaner(settings.cleaner)?;
 
         for (partition, copy) in interrupted {
-            if let Err(error) = moves.resume(&partition, copy) {
+            if let Err(error) = moves.resume(&partition, &copy) {
                 tracing::error!("{partition} cannot be moved: {error}; the next start tries again");
             }
         }

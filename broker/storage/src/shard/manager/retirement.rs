@@ -174,7 +174,11 @@ impl LogManager {
         fate: Fate,
     ) -> Result<Result<Option<PathBuf>, LogError>, ShardGone> {
         let shards = self.shards();
-        self.moves.cancel(partition);
+        if shards.context().moving().contains(partition) {
+            let moves = self.moves.clone();
+            let partition = partition.clone();
+            run_blocking(move || moves.cancel(&partition)).await?;
+        }
         shards.recovery().cancel(partition).await;
         self.dirs.loaded().remove(partition);
         self.dirs.starts().remove(partition);

@@ -9,7 +9,6 @@ impl Partition {
     pub(in crate::shard) fn purgeable_end(&self) -> i64 {
         match self.role() {
             _ if mutants::is_active(Mutant::PurgeDuringAbsence) => self.log.high_watermark(),
-            _ if !self.may_run(JobKind::Purge) => 0,
             Role::Leader(leader) if leader.is_isr_complete() => self.log.high_watermark(),
             Role::Follower { .. } => self.leaders_purgeable_end,
             Role::Leader(_) | Role::Unknown => 0,
@@ -18,10 +17,7 @@ impl Partition {
 
     /// Returns whether the other work on this log lets a job run now.
     pub(in crate::shard) fn may_run(&self, job: JobKind) -> bool {
-        // A move that waits for room must not fill this disk too. So it does not count, and starts over after a purge.
-        let is_moving =
-            || self.move_target.upgrade().is_some_and(|dir| !self.context.full.contains(&dir));
-        job.may_run(self.log.state(), is_moving)
+        job.may_run(self.log.state(), || self.context.moving().contains(&self.name))
     }
 
     /// Takes the notes and the high watermark of a leader's answer, before its batches are appended.

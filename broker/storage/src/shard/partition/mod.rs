@@ -9,8 +9,7 @@ mod sync;
 pub(super) mod waiters;
 
 use std::collections::VecDeque;
-use std::path::PathBuf;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
@@ -91,8 +90,6 @@ pub struct Partition {
     shortage_logged_ms: Option<i64>,
     /// as follower: the high watermark of the leader's last answer, or 0 if that one holds deletions
     pub(super) leaders_purgeable_end: i64,
-    /// The log directory to which the log is being copied. The move owns the path.
-    pub(super) move_target: Weak<PathBuf>,
     /// from a write until the waiting followers have it
     pub(super) last_write: Option<Box<LastWrite>>,
 }
@@ -121,7 +118,6 @@ impl Partition {
             is_of_former_topic: false,
             shortage_logged_ms: None,
             leaders_purgeable_end: 0,
-            move_target: Weak::new(),
             last_write: None,
         }
     }

@@ -1,8 +1,9 @@
 //! State that the partitions of all shards share: the clock of followers' delays, the brokers that live,
 //! and the way to the controller for their ISRs.
 
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -61,6 +62,7 @@ pub(in crate::shard) struct ShardContext {
     pub(in crate::shard) recovery: Recovery,
     pub(in crate::shard) scrubber: Scrubber,
     pub(in crate::shard) full: Arc<FullDirs>,
+    moving: Mutex<HashSet<TopicPartition>>,
     /// truncations set their records aside
     keeps_cuts: AtomicBool,
     /// of all partitions
@@ -98,6 +100,7 @@ impl ShardContext {
             recovery: Recovery::default(),
             scrubber: Scrubber::default(),
             full: Arc::default(),
+            moving: Mutex::default(),
             keeps_cuts: AtomicBool::new(true),
             producers: Arc::default(),
             refused: Mutex::default(),
@@ -105,6 +108,11 @@ impl ShardContext {
             changed_bytes: AtomicU64::new(0),
             pause_logged_ms: AtomicI64::new(i64::MIN / 2),
         }
+    }
+
+    /// Returns the partitions that move between log directories.
+    pub(in crate::shard) fn moving(&self) -> MutexGuard<'_, HashSet<TopicPartition>> {
+        self.moving.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sets whether the logs that are added from now on keep what they cut.

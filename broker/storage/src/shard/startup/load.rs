@@ -2,7 +2,7 @@
 //! directory, and hands each to its shard. Where a crash has left much to be checked, that is left to `recovery`.
 //! Mirrors `LogManager.loadLogs` of Java.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError, mpsc};
@@ -20,7 +20,7 @@ use crate::log::{
     Offsets as LogOffsets, bytes_to_check, file, open_log_observed,
 };
 use crate::shard::disk::folders;
-use crate::shard::disk::moves::REPLACED_BY;
+use crate::shard::disk::future_log::{REPLACED_BY, REPLACES};
 use crate::shard::disk::retirement::Fate;
 use crate::shard::serve::command::Command;
 use crate::shard::serve::shards::Shards;
@@ -48,8 +48,6 @@ pub(in crate::shard) struct Job {
     sole_isr_epoch: Option<LeaderEpoch>,
     clean: bool,
     whole: bool,
-    /// the folder that a move was about to put in its place
-    replaced_by: Option<PathBuf>,
 }
 
 impl Job {
@@ -71,7 +69,6 @@ impl Job {
             sole_isr_epoch: None,
             clean: false,
             whole: false,
-            replaced_by: None,
         }
     }
 
@@ -147,24 +144,30 @@ fn find_jobs(dirs: &Dirs) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError
 /// A broker that stopped between the last two steps of a move has left both the old log and the new one. Any other note of a
 /// move must not stay: the old log is used again, and another folder may get the noted name one day.
 fn remove_replaced(jobs: &mut Vec<Job>, dirs: &Dirs) -> std::io::Result<()> {
-    let mut replaced = HashSet::new();
     for job in jobs.iter() {
-        let Some(by) = &job.replaced_by else { continue };
-        let is_other_log =
-            *by != job.dir && by.file_name() == job.dir.file_name() && dirs.folders().contains(by);
-        // Premise: the new folder has the records of the old one. It has not if the partition was created again there while
-        // the old disk was away. Both folders then stay, and the operator decides.
-        if is_other_log && folders::has_records_of(by, &job.dir)? {
-            tracing::info!("Log of {} has moved to {}", job.partition, by.display());
-            dirs.retire_folder(&job.partition, &job.dir, Fate::Moved)?;
-            file::sync_dir(job.log_dir())?;
-            replaced.insert(job.dir.clone());
-        } else {
-            file::remove_if_exists(&job.dir.join(REPLACED_BY))?;
+        for name in [REPLACES, REPLACED_BY] {
+            let note = job.dir.join(name);
+            let Ok(Some(other)) = file::read_if_exists(&note) else { continue };
+            let other = PathBuf::from(String::from_utf8(other).unwrap_or_default());
+            let (old, new) = if name == REPLACES { (&other, &job.dir) } else { (&job.dir, &other) };
+            let old_dir = old.parent().unwrap_or(old);
+
+            let are_twins = old != new && old.file_name() == new.file_name();
+            let are_logs = [old, new].iter().all(|folder| dirs.folders().contains(*folder));
+            // Premise: the new folder has the records of the old one. It has not if the partition was created again there while
+            // the old disk was away. Both folders then stay, and the operator decides.
+            if are_twins && are_logs && folders::has_records_of(new, old)? {
+                tracing::info!("Log of {} has moved to {}", job.partition, new.display());
+                dirs.retire_folder(&job.partition, old, Fate::Moved)?;
+                file::sync_dir(old_dir)?;
+            }
+            if !dirs.has_failed(old_dir) {
+                file::remove_if_exists(&note)?;
+            }
         }
     }
 
-    jobs.retain(|job| !replaced.contains(&job.dir));
+    jobs.retain(|job| dirs.folders().contains(&job.dir));
     Ok(())
 }
 
@@ -291,7 +294,6 @@ impl DirCheckpoints {
         }
         let log_start = self.take_log_start(&partition, &folder)?;
         let noted = self.stamp.and_then(|stamp| stamp.noted_in(&folder));
-        let move_note = file::read_if_exists(&folder.join(REPLACED_BY))?;
         let to_check = if self.clean { 0 } else { bytes_to_check(&folder, recovery_point)? };
 
         Ok(Job {
@@ -307,7 +309,6 @@ impl DirCheckpoints {
                 .map(|epoch| LeaderEpoch(*epoch as i32)),
             clean: self.clean,
             whole: self.whole,
-            replaced_by: move_note.map(|by| String::from_utf8(by).unwrap_or_default().into()),
             partition,
         })
     }

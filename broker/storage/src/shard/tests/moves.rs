@@ -1,5 +1,8 @@
 //! Logs that move from one log directory to another while they serve.
 
+mod restarts;
+mod room;
+
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -194,28 +197,27 @@ async fn with_ten_records(manager: &LogManager) {
 
 /// The copy may have a value whose tombstone it has not reached yet.
 #[test]
-fn log_purges_no_deletion_while_it_moves() {
+fn compacted_log_deletes_nothing_while_it_moves() {
     let pair = Pair::new();
     let manager = pair.start();
-    let may_purge = async || {
+    let may_compact = async || {
         let asked = manager.shards().run_on(tp(0), |hosted| {
             hosted.set_config(LogConfig { compact: true, ..LogConfig::default() });
-            assert!(hosted.may_compact());
-            Ok(hosted.purgeable_end() > 0)
+            Ok(hosted.may_compact())
         });
         asked.await.unwrap().unwrap()
     };
 
     run(async {
         with_ten_records(&manager).await;
-        assert!(may_purge().await);
+        assert!(may_compact().await);
         let to = begin_slowly(&manager, &pair).await;
-        until("the hold", async || !may_purge().await).await;
+        assert!(!may_compact().await);
         let why = manager.shards().run_on(tp(0), |hosted| hosted.explain_kept(0)).await;
         assert!(why.unwrap().unwrap().contains("waits for its move"));
 
         manager.shards().throttles().log_dirs.set_limit(None);
-        until("the end of the hold", async || may_purge().await).await;
+        until("the end of the pause", async || may_compact().await).await;
         assert!(has_moved(&manager, &to).await);
     });
     manager.close(BrokerEpoch(1));
@@ -228,9 +230,10 @@ fn move_that_starts_over_frees_its_first_copy() {
     run(async {
         let shards = manager.shards();
         with_ten_records(&manager).await;
-        let to = begin_slowly(&manager, &pair).await;
-        let has_begun = |hosted: &mut Partition| Ok(hosted.move_target.strong_count() > 0);
-        until("the copy", async || shards.run_on(tp(0), has_begun).await.unwrap().unwrap()).await;
+        let (_, to) = pair.places();
+        shards.throttles().log_dirs.set_limit(SLOW);
+        begin(&manager, &to).await;
+        until("the copy", async || manager.moves.all()[0].end == 10).await;
         let skip = |hosted: &mut Partition| crate::log::truncate_fully(&mut hosted.log, 20, 0);
         shards.run_on(tp(0), skip).await.unwrap().unwrap();
 
@@ -266,7 +269,7 @@ fn moved_log_keeps_its_segments_and_their_times() {
 }
 
 #[test]
-fn move_that_a_stop_interrupts_starts_over() {
+fn move_that_a_stop_interrupts_continues() {
     let pair = Pair::new();
     let manager = pair.start();
     let to = run(async {
@@ -471,28 +474,6 @@ fn copy_is_removed_only_if_its_source_has_its_records() {
 }
 
 #[test]
-fn restart_keeps_the_copy_of_records_that_were_damaged_since() {
-    let pair = Pair::new();
-    let (source, future) = interrupt_move(&pair);
-    let segment = source.join("00000000000000000000.log");
-    let intact = fs::read(&segment).unwrap();
-    fs::OpenOptions::new().write(true).open(&segment).unwrap().write_all_at(b"bad", 135).unwrap();
-
-    let manager = pair.start();
-    run(async {
-        lead(&manager, 0).await;
-        until("the comparison", async || !future.exists()).await;
-    });
-    manager.close(BrokerEpoch(2));
-
-    let is_intact_stray = |name: &String| {
-        let copied = future.with_file_name(name).join(segment.file_name().unwrap());
-        name.ends_with("-stray") && fs::read(copied).unwrap() == intact
-    };
-    assert!(pair.temporary().iter().any(is_intact_stray));
-}
-
-#[test]
 fn copy_stays_when_the_source_fails_during_the_move() {
     let pair = Pair::new();
     let manager = pair.start();
@@ -533,7 +514,6 @@ fn damaged_logs_do_not_hold_up_the_move_of_an_intact_one() {
     }
 
     let manager = pair.start();
-    let begun = std::time::Instant::now();
     run(async {
         for n in 0..3 {
             lead(&manager, n).await;
@@ -541,7 +521,6 @@ fn damaged_logs_do_not_hold_up_the_move_of_an_intact_one() {
         }
         until("the intact log to move", async || pair.dir("b/t-2").is_dir()).await;
     });
-    assert!(begun.elapsed().as_secs() >= 5, "a repair has had no time");
     assert!(pair.dir("a/t-0").is_dir() && pair.dir("a/t-1").is_dir());
     manager.close(BrokerEpoch(2));
 }
@@ -571,112 +550,4 @@ pub(super) async fn put(shards: &Shards, key: &[u8], value: Option<&[u8]>) {
     shards.append(vec![item], Origin::Client).await.unwrap().remove(0).result.unwrap();
     let roll = |hosted: &mut Partition| hosted.log.roll_for_limit(1_700_000_000_000);
     shards.run_on(tp(0), roll).await.unwrap().unwrap();
-}
-
-#[test]
-fn copy_of_a_log_that_was_compacted_since_is_removed() {
-    let pair = Pair::new();
-    let config = LogConfig {
-        compact: true,
-        delete: false,
-        min_cleanable_ratio: 0.0,
-        ..LogConfig::default()
-    };
-    let cleaner = CleanerSettings {
-        backoff: Duration::from_millis(10),
-        dedupe_buffer: 1 << 16,
-        ..Default::default()
-    };
-    let settings = LogManagerSettings { cleaner, ..Default::default() };
-    let start = || {
-        let dirs = LogDirs::open(&[pair.dir("a"), pair.dir("b")]).unwrap();
-        let loaded = config.clone();
-        let manager = LogManager::start(dirs, &settings, move |_| loaded.clone()).unwrap();
-        run(async {
-            manager.create(tp(0), None, true, config.clone()).await.unwrap().unwrap();
-            let lead = |hosted: &mut Partition| hosted.become_leader(&assigned(1, 3, &[1]));
-            manager.shards().run_on(tp(0), lead).await.unwrap().unwrap();
-        });
-        manager
-    };
-
-    let manager = start();
-    let (_, to) = pair.places();
-    run(async {
-        let shards = manager.shards();
-        put(shards, b"key", Some(&[0; 100_000])).await;
-        shards.throttles().log_dirs.set_limit(SLOW);
-        begin(&manager, &to).await;
-        until("the copy of the value", async || manager.moves.all()[0].end == 1).await;
-
-        put(shards, b"key", Some(b"later")).await;
-        let is_clean = |hosted: &mut Partition| Ok(hosted.log.first_dirty() == 2);
-        until("compaction", async || shards.run_on(tp(0), is_clean).await.unwrap().unwrap()).await;
-    });
-    manager.close(BrokerEpoch(1));
-
-    let manager = start();
-    run(until("the log to move", async || has_moved(&manager, &to).await));
-    manager.close(BrokerEpoch(2));
-    assert!(!pair.temporary().iter().any(|name| name.ends_with("-stray")));
-}
-
-#[test]
-fn move_starts_over_if_its_held_deletions_threaten_the_disk() {
-    let pair = Pair::new();
-    let cleaner = CleanerSettings {
-        backoff: Duration::from_millis(10),
-        dedupe_buffer: 1 << 16,
-        min_free_bytes: Some(u64::MAX),
-        ..Default::default()
-    };
-    let settings = LogManagerSettings { cleaner, ..Default::default() };
-    let dirs = LogDirs::open(&[pair.dir("a"), pair.dir("b")]).unwrap();
-    let manager = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
-    let shards = manager.shards();
-    let config = LogConfig {
-        compact: true,
-        delete: false,
-        delete_retention_ms: 0,
-        min_cleanable_ratio: 0.0,
-        ..LogConfig::default()
-    };
-    let size =
-        async || shards.run_on(tp(0), |hosted| Ok(hosted.log.size())).await.unwrap().unwrap();
-
-    run(async {
-        const KEY_BYTES: usize = 900_000;
-        manager.create(tp(0), None, true, config).await.unwrap().unwrap();
-        let lead = |hosted: &mut Partition| hosted.become_leader(&assigned(1, 3, &[1]));
-        shards.run_on(tp(0), lead).await.unwrap().unwrap();
-        put(shards, &vec![0; KEY_BYTES], Some(b"value")).await;
-        shards.throttles().log_dirs.set_limit(SLOW);
-        let (_, to) = pair.places();
-        begin(&manager, &to).await;
-        until("the copy of the value", async || manager.moves.all()[0].end == 1).await;
-
-        for key in 0..5 {
-            put(shards, &vec![key; KEY_BYTES], None).await;
-        }
-        until("the purge", async || {
-            shards.throttles().log_dirs.record(1 << 20);
-            let is_clean =
-                |hosted: &mut Partition| Ok(hosted.log.first_dirty() == hosted.log.log_end());
-            if shards.run_on(tp(0), is_clean).await.unwrap().unwrap() {
-                put(shards, b"clock", Some(b"tick")).await;
-            }
-            size().await < 5 * KEY_BYTES as u64
-        })
-        .await;
-        assert!(!has_moved(&manager, &to).await);
-
-        shards.throttles().log_dirs.set_limit(None);
-        until("the log to move", async || has_moved(&manager, &to).await).await;
-        until("the removal of all deleted keys", async || {
-            put(shards, b"clock", Some(b"tick")).await;
-            size().await < KEY_BYTES as u64
-        })
-        .await;
-    });
-    manager.close(BrokerEpoch(1));
 }

@@ -58,7 +58,6 @@ struct Described {
     summary: LogSummary,
     producers: HashMap<i64, LastOf>,
     purgeable_end: i64,
-    is_moving: bool,
     has_damage: bool,
 }
 
@@ -233,14 +232,11 @@ impl Thread {
                 summary: hosted.log.summary(),
                 producers: last_of_producers(&hosted.log),
                 purgeable_end: hosted.purgeable_end(),
-                is_moving: !hosted.may_run(JobKind::Purge),
                 has_damage: !hosted.may_run(JobKind::Compaction),
             }))
         });
         // Since it was queued, the log may have been deleted, or have lost its disk, its role or its settings.
-        let Ok(Some(Described { summary, producers, purgeable_end, is_moving, has_damage })) =
-            asked
-        else {
+        let Ok(Some(Described { summary, producers, purgeable_end, has_damage })) = asked else {
             return true;
         };
         if has_damage {
@@ -261,8 +257,7 @@ impl Thread {
             }
 
             let may_give_up = purgeable_end < dirty.first;
-            let gives_up_hold =
-                may_give_up && self.gives_up_hold(partition, &summary, dirty, is_moving);
+            let gives_up_hold = may_give_up && self.gives_up_hold(partition, &summary, dirty);
             let job = Job {
                 summary: summary.clone(),
                 dirty,
@@ -297,13 +292,12 @@ impl Thread {
         }
     }
 
-    /// Decides whether the deletions that a log holds for an absent replica or a move cost too much.
+    /// Decides whether the deletions that a log holds for an absent replica cost too much.
     fn gives_up_hold(
         &self,
         partition: &TopicPartition,
         summary: &LogSummary,
         dirty: DirtyRange,
-        is_moving: bool,
     ) -> bool {
         let config = &summary.config;
         let min_free = self.cleaner().lock().settings.min_free_bytes;
@@ -321,13 +315,12 @@ impl Thread {
             },
             deletion_bytes_of_all_logs: self.cleaner().lock().deletion_bytes,
             spare_bytes: spare.unwrap_or(u64::MAX),
-            is_moving,
         };
 
         let Some(reason) = cost.find_excess() else { return false };
         tracing::info!(
             "{partition} no longer keeps expired tombstones and markers, because {reason}. A replica that has missed some is \
-             copied when it returns, and a move between disks starts over"
+             copied when it returns"
         );
         true
     }
@@ -481,7 +474,7 @@ impl CleanerHost for CompactionHost<'_> {
         let summary = self.summary.clone();
         let end = cleaned.end;
         let taken = self.thread.shards.blocking_run_on(self.partition, move |hosted| {
-            // Premise: the log may still be compacted. Its role or its settings may have changed since it was read.
+            // Premise: the log may still be compacted. Its role or its settings may have changed, or a move may have begun.
             Ok(hosted.may_compact() && hosted.log.install_cleaned(&summary, cleaned)?)
         });
         match taken {

@@ -4,7 +4,8 @@ use broker_common::clock::AgeClock;
 use broker_common::ids::BrokerId;
 
 use crate::log::{
-    DirtyRange, FromFiles, JobKind, LogError, RetentionReport, delete_emptied_segments, describe_kept, explain_kept,
+    DirtyRange, FromFiles, JobKind, LogError, RetentionReport, delete_emptied_segments,
+    describe_kept, explain_kept,
 };
 use crate::mutants::{self, Mutant};
 use crate::shard::partition::{Partition, Role};

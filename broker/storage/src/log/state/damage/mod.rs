@@ -168,7 +168,7 @@ impl LogState {
     }
 
     /// Returns whether compaction may have removed this offset, as far as settings and checkpoints show.
-    pub(in crate::log) fn may_be_compacted(&self, offset: i64) -> bool {
+    pub(crate) fn may_be_compacted(&self, offset: i64) -> bool {
         self.config.compact
             || self.config.unknown.is_some()
             || self.cleaned_to.is_some_and(|to| offset < to)

@@ -321,6 +321,36 @@ fn move_between_disks_survives_each_stop() {
 }
 
 #[test]
+fn continued_move_survives_each_stop() {
+    stop_at_each_operation(|story| {
+        story.append_durably("abcd");
+        let target = story.machine.recorder.root.join("b");
+        story.machine.dirs.push(target.clone());
+        let manager = story.machine.start_manager();
+        let shards = manager.shards();
+        file::sync_dir(&story.machine.recorder.root).unwrap();
+
+        // The throttle lets only the first segment pass.
+        shards.throttles().log_dirs.set_limit(Some(1));
+        shards
+            .blocking_run_on(&tp(0), |hosted| hosted.become_leader(&assigned(1, 1, &[1])))
+            .unwrap();
+        run(manager.move_to(&tp(0), target.to_str().unwrap(), true)).unwrap();
+        run(until("the copy of a segment", async || manager.moves.all()[0].end == 3));
+        run(manager.forget_deleted());
+
+        story.begin();
+        manager.close(BrokerEpoch(1));
+        let manager = story.machine.start_manager();
+        run(manager.forget_deleted());
+        finish_move(&manager);
+        append_to(&manager, story, 4);
+        file::remove_dir(&story.machine.folders_with_end("-delete")[0]).unwrap();
+        manager.close(BrokerEpoch(1));
+    });
+}
+
+#[test]
 fn deletion_of_records_during_a_move_survives_each_stop() {
     stop_at_each_operation(|story| {
         story.append_durably("abc");

@@ -13,11 +13,11 @@ use proto_runtime::process::disk_space::Volume;
 
 use super::Stored;
 use crate::log::file;
+use crate::shard::disk::space::headroom_of;
 use crate::shard::shared::deleted_topics::{Age, Ages, DeletedTopics, NEVER, note_path, read_note};
 use crate::shard::shared::dirs::kept_name;
 use crate::shard::shared::placement::Dirs;
 use crate::shard::shared::settings::SetAsideLimits;
-use crate::shard::upkeep::limit::headroom_of;
 use crate::shard::upkeep::set_aside::measure_cuts;
 
 /// Number of times that the age of a copy is stored during its retention.

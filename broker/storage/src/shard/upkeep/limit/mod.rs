@@ -16,7 +16,6 @@ mod plan;
 mod tests;
 
 use std::collections::{BTreeSet, HashMap};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,6 +29,7 @@ use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Volume;
 use proto_status::history::{self, Kind, Partitions};
 
+use crate::shard::disk::space::{headroom_of, measure_folder};
 use crate::shard::serve::shards::Shards;
 use crate::shard::shared::events::Event;
 use crate::shard::shared::limit::Limiter;
@@ -41,15 +41,7 @@ use plan::{Action, Budget};
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 /// Passes while producers write as much as the limit.
 const PASSES_PER_LIMIT: u64 = 64;
-/// Free space above `log.dir.min.free.bytes` for what arrives during a pass. A small disk keeps one part in `HEADROOM_PART`.
-const MAX_HEADROOM_BYTES: u64 = 256 << 20;
-const HEADROOM_PART: u64 = 8;
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
-
-/// Returns the free space that the limit keeps above `log.dir.min.free.bytes`.
-pub(in crate::shard) fn headroom_of(volume: &Volume) -> u64 {
-    MAX_HEADROOM_BYTES.min(volume.total_bytes / HEADROOM_PART)
-}
 
 impl Shards {
     /// Puts the keys of the limit in force.
@@ -231,18 +223,6 @@ impl Pass<'_> {
         }
         Some((limit / PASSES_PER_LIMIT).min(headroom / 8))
     }
-}
-
-/// Returns the bytes that the files below a folder take on the disk. Unreadable ones do not count, which deletes less.
-fn measure_folder(folder: &Path) -> u64 {
-    const BLOCK_BYTES: u64 = 512;
-
-    let measure = |entry: std::fs::DirEntry| match entry.metadata() {
-        Ok(found) if found.is_dir() => measure_folder(&entry.path()),
-        Ok(found) => found.blocks() * BLOCK_BYTES,
-        Err(_) => 0,
-    };
-    std::fs::read_dir(folder).into_iter().flatten().flatten().map(measure).sum()
 }
 
 /// Returns the reasons why these logs still have `left` bytes after a pass.

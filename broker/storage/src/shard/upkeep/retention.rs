@@ -88,7 +88,9 @@ impl Partition {
     /// Whether the log grows because of that wait. It may double between two ordinary compactions.
     pub(super) fn is_overgrown(&self, wall_ms: i64) -> bool {
         let Some(limit) = self.exceeded_bytes() else { return false };
-        let is_unusual = self.context.cleaner.has_failed(&self.name) || self.log.size() / 2 > limit;
+        let is_unusual = self.context.cleaner.has_failed(&self.name)
+            || self.context.full.contains_log(self.log.dir())
+            || self.log.size() / 2 > limit;
         is_unusual && self.awaits_compaction(&self.context.clock_watch.read(wall_ms))
     }
 

@@ -33,6 +33,7 @@ mod live_swap;
 mod memory;
 mod metrics;
 mod mixed_clusters;
+mod moves;
 mod node;
 mod ops;
 mod oracle;

@@ -236,10 +236,9 @@ impl ReplicaManager {
             stored.topic_id = Some(id.to_string());
         }
 
-        // A late id does not rule out a deleted topic's folder. So a replica that can fetch again does not trust it.
-        let can_fetch_again = state.leader.get() >= 0 && !state.isr.contains(&self.id());
-        let trusts_late_id =
-            !can_fetch_again && may_have_former_id(logs, partition, assigned.topic_id).await;
+        // The verdict must not depend on the ISR or the leader: after a stop of all brokers, the order of their starts decides those.
+        // A deleted topic's folder is recognized like a log without an id, by its epoch or because the replica is new.
+        let trusts_late_id = may_have_former_id(logs, partition, assigned.topic_id).await;
 
         // ZooKeeper has lost the topic's id if a controller has assigned this log without one, or the id is a late one.
         let has_other_id = stored.topic_id.as_deref().is_some_and(|id| id != topic_id);

@@ -158,6 +158,19 @@ async fn log_gets_a_new_id_if_zookeeper_has_lost_its_own() {
 }
 
 #[tokio::test]
+async fn follower_that_starts_after_its_leader_keeps_its_log_under_a_late_id() {
+    let late = crate::replication::topic_ids::new_late_topic_id();
+    // The last two are signs of a deleted topic's folder.
+    for (epoch, is_new, strays) in [(6, false, 0), (4, false, 1), (6, true, 1)] {
+        let dir = tempfile::tempdir().unwrap();
+        let broker = Broker::with_log(dir.path(), OLD).await.restart(dir.path()).await;
+        assert_eq!(broker.assign(late, epoch, &[2], is_new).await, ErrorCode::NONE);
+        assert_eq!(count_strays(dir.path()), strays);
+        assert_eq!(broker.stored().await, Some((late, (strays == 0).then_some(5))));
+    }
+}
+
+#[tokio::test]
 async fn log_is_taken_back_when_its_topic_id_returns() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::with_log(dir.path(), OLD).await;

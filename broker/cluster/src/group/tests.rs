@@ -21,6 +21,7 @@ struct World {
     replies: Vec<(Token, Reply)>,
     log: Vec<Record>,
     fail_appends: Option<ErrorCode>,
+    notices: Vec<String>,
 }
 
 impl World {
@@ -42,6 +43,7 @@ impl World {
             replies: Vec::new(),
             log: Vec::new(),
             fail_appends: None,
+            notices: Vec::new(),
         }
     }
 
@@ -64,7 +66,7 @@ impl World {
             for effect in effects {
                 match effect {
                     Effect::Reply { token, reply } => self.replies.push((token, reply)),
-                    Effect::Other(_) => {}
+                    Effect::Other(notice) => self.notices.push(notice.message),
                     Effect::Append { id, content, .. } => {
                         let records = match content {
                             Content::Records(all) | Content::InTransaction(_, all) => all,
@@ -390,6 +392,22 @@ fn an_assignment_that_cannot_be_stored_is_an_error_for_all() {
     let token = w.sync(&id, 1, &[(&id, "mine")]);
     assert_eq!(w.synced(token).error, ErrorCode::NOT_COORDINATOR);
     assert_eq!(w.state(), "PreparingRebalance");
+}
+
+#[test]
+fn refused_rebalances_are_logged_once_and_counted() {
+    let mut w = World::quick();
+    let mut id = String::new();
+    for generation in 1..=100 {
+        w.fail_appends = (generation < 100).then_some(ErrorCode::NOT_ENOUGH_REPLICAS);
+        let token = w.join(&id, None);
+        id = w.joined(token).member_id;
+        w.sync(&id, generation, &[(&id, "mine")]);
+    }
+
+    let [_, _, refusal, end] = &w.notices[..] else { panic!("{:#?}", w.notices) };
+    assert!(refusal.contains("could not be stored"), "{refusal}");
+    assert!(end.contains("after 99 refused"), "{end}");
 }
 
 #[test]

@@ -299,8 +299,7 @@ impl ClassicGroup {
             JoinWait { deadline_ms: ctx.now.mono_ms + timeout, initial: None }
         };
 
-        ctx.log_step(
-            &self.id,
+        self.log_step(ctx,
             format!(
                 "Preparing to rebalance group {} in state {} with old generation {} (reason: {why})",
                 self.id,
@@ -361,8 +360,7 @@ impl ClassicGroup {
             .collect();
 
         if !gone.is_empty() {
-            ctx.log_step(
-                &self.id,
+            self.log_step(ctx,
                 format!("removed members that did not join in time: {gone:?}"),
                 &format!(
                     "removed {}, which did not join again within the rebalance timeout of {} (max.poll.interval.ms)",
@@ -392,12 +390,19 @@ impl ClassicGroup {
         }
     }
 
+    /// Logs a step of a rebalance, unless the previous one was refused. Some clients repeat a refused one without a pause.
+    fn log_step(&self, ctx: &mut GroupContext, message: String, what: &str) {
+        if self.refused_rebalances == 0 {
+            ctx.log_step(&self.id, message, what);
+        }
+    }
+
     fn become_empty(&mut self, ctx: &mut GroupContext) {
         self.protocol = None;
         self.subscribed_topics = self.topics_of_members();
         self.transition(GroupState::Empty, ctx);
-        ctx.log_step(
-            &self.id,
+        self.log_step(
+            ctx,
             format!("Group {} with generation {} is now empty", self.id, self.generation),
             &format!("is empty in generation {}", self.generation),
         );
@@ -412,8 +417,8 @@ impl ClassicGroup {
         self.protocol = self.select_protocol();
         self.subscribed_topics = self.topics_of_members();
         self.transition(GroupState::CompletingRebalance, ctx);
-        ctx.log_step(
-            &self.id,
+        self.log_step(
+            ctx,
             format!(
                 "Stabilized group {} generation {} with {} members",
                 self.id,
@@ -493,7 +498,7 @@ impl ClassicGroup {
             }
             GroupState::PreparingRebalance => {
                 let what = format!("lost a member during its rebalance: {why}");
-                ctx.log_step(&self.id, why.to_owned(), &what);
+                self.log_step(ctx, why.to_owned(), &what);
                 self.try_complete_join(ctx);
             }
             GroupState::Empty | GroupState::Dead => {}

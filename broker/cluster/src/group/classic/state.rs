@@ -87,6 +87,8 @@ pub(crate) struct ClassicGroup {
     pub(crate) pending: HashSet<Arc<str>>,
     /// members of the generation that have not sent SyncGroup
     pub(crate) pending_sync: HashSet<Arc<str>>,
+    /// rebalances in a row whose assignment could not be stored
+    pub(crate) refused_rebalances: u64,
     pub(crate) join_wait: Option<JoinWait>,
     /// of the wait for members to join or to sync
     pub(crate) wait_entry: Option<Entry>,
@@ -113,6 +115,7 @@ impl ClassicGroup {
             supporters: HashMap::new(),
             pending: HashSet::new(),
             pending_sync: HashSet::new(),
+            refused_rebalances: 0,
             join_wait: None,
             wait_entry: None,
             new_member_added: false,

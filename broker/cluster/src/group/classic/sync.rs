@@ -108,8 +108,21 @@ impl ClassicGroup {
 
         if let Err(error) = result {
             self.propagate_assignment_error(error, ctx);
-            let why = format!("the assignment could not be stored: {error:?}");
-            return self.maybe_prepare_rebalance(&why, ctx);
+            let why = format!(
+                "the assignment could not be stored: {error:?}. Further rebalances are only counted until one is stored"
+            );
+            self.maybe_prepare_rebalance(&why, ctx);
+            self.refused_rebalances += 1;
+            return;
+        }
+
+        let refused = std::mem::take(&mut self.refused_rebalances);
+        if refused > 0 {
+            let members = text::format_count(self.members.len(), "member");
+            let what = format!(
+                "has {members} in generation {generation}, after {refused} refused rebalance(s)"
+            );
+            ctx.log_step(&self.id, format!("Stabilized group {}: it {what}", self.id), &what);
         }
 
         for member in self.members.values_mut() {

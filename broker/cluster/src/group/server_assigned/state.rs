@@ -236,6 +236,10 @@ impl ServerAssignedGroup {
             self.owners = Owners::default();
         }
 
+        // Clients repeat a join for as long as it cannot be stored.
+        if self.writes.has_failed {
+            return;
+        }
         ctx.log_step(
             &self.id,
             format!("Bumped group epoch to {} (reason: {why})", self.epoch),
@@ -245,7 +249,7 @@ impl ServerAssignedGroup {
 
     /// Logs the end of a rebalance once.
     pub(super) fn log_if_stable(&mut self, ctx: &mut GroupContext) {
-        if self.stable_epoch < self.epoch && self.is_stable() {
+        if self.stable_epoch < self.epoch && !self.writes.has_failed && self.is_stable() {
             self.stable_epoch = self.epoch;
             let members = text::format_count(self.members.len(), "member");
             let what = format!("has {members} in epoch {}", self.epoch);

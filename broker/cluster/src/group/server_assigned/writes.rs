@@ -42,7 +42,7 @@ pub(super) struct Writes {
     used_until_ms: u64,
     paused_until_ms: u64,
     pause: Option<Entry>,
-    has_failed: bool,
+    pub(super) has_failed: bool,
     /// size of the last record, and the estimated growth since then
     pub(super) record_bytes: usize,
     /// the change after which the record was last measured, and its size then

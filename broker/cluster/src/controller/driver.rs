@@ -402,7 +402,7 @@ impl<W: BrokerTransport> ActiveController<W> {
         self.handle_event(Event::States(states)).await
     }
 
-    /// Brokers that have lost a log directory leave a notification.
+    /// Brokers that have lost a log directory, or have elected a leader by its log, leave a notification.
     async fn process_log_dir_events(&mut self) -> Result<(), ControlLoss> {
         let events = Self::take_notifications(
             &self.writer,
@@ -410,15 +410,20 @@ impl<W: BrokerTransport> ActiveController<W> {
             json::decode_log_dir_event,
         )
         .await?;
-        let brokers: BTreeSet<BrokerId> = events.into_iter().map(BrokerId).collect();
+        let brokers: BTreeSet<BrokerId> =
+            events.iter().map(|event| BrokerId(event.broker)).collect();
         if brokers.is_empty() {
             return Ok(());
         }
 
-        info!(
-            "[Controller id={}] Handling log directory failure for brokers {brokers:?}, or a full disk of one of their partitions",
-            self.writer.id
-        );
+        let failures = events.iter().filter(|event| event.is_failure);
+        let failed = BTreeSet::from_iter(failures.map(|event| event.broker));
+        if !failed.is_empty() {
+            info!(
+                "[Controller id={}] Handling log directory failure for brokers {failed:?}",
+                self.writer.id
+            );
+        }
         self.handle_event(Event::LogDirFailures(brokers)).await
     }
 }

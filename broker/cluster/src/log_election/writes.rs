@@ -160,7 +160,7 @@ pub(super) async fn request_assignments(
     }
 
     let events = brokers.into_iter().map(|broker| {
-        let event = json::encode_log_dir_event(broker);
+        let event = json::encode_roles_event(broker);
         notification(paths::LOG_DIR_EVENTS, "log_dir_event_", event)
     });
     let events: Vec<Op> = events.collect();

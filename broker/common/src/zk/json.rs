@@ -22,6 +22,18 @@ pub fn encode_log_dir_event(broker: i32) -> Vec<u8> {
     format!("{{\"version\":1,\"broker\":{broker},\"event\":{FAILURE}}}").into_bytes()
 }
 
+/// Encodes an event that only asks the controller to send a broker its roles again. Apache's takes it for a failure, and does that too.
+pub fn encode_roles_event(broker: i32) -> Vec<u8> {
+    to_bytes(&json!({"version": 1, "broker": broker, "event": 1, "roles_only": true}))
+}
+
+/// The content of a znode of /log_dir_event_notification.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogDirEvent {
+    pub broker: i32,
+    pub is_failure: bool,
+}
+
 /// A znode whose content is not what it should be.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what} cannot be read from {text:?}")]
@@ -574,10 +586,11 @@ pub fn decode_reassignment(data: &[u8]) -> Result<BTreeMap<TopicPartition, Vec<i
     read.ok_or_else(|| json_error(WHAT, data))
 }
 
-/// The broker in a znode of /log_dir_event_notification.
-pub fn decode_log_dir_event(data: &[u8]) -> Result<i32, JsonError> {
+pub fn decode_log_dir_event(data: &[u8]) -> Result<LogDirEvent, JsonError> {
     const WHAT: &str = "a log directory event";
-    parse(WHAT, data)?.get("broker").and_then(int).ok_or_else(|| json_error(WHAT, data))
+    let json = parse(WHAT, data)?;
+    let broker = json.get("broker").and_then(int).ok_or_else(|| json_error(WHAT, data))?;
+    Ok(LogDirEvent { broker, is_failure: json.get("roles_only").is_none() })
 }
 
 /// A block of producer ids: first and last.
@@ -610,7 +623,9 @@ mod tests {
     fn a_failure_of_a_log_directory_is_written_as_java_writes_it() {
         let event = encode_log_dir_event(3);
         assert_eq!(event, b"{\"version\":1,\"broker\":3,\"event\":1}");
-        assert_eq!(decode_log_dir_event(&event), Ok(3));
+        assert_eq!(decode_log_dir_event(&event), Ok(LogDirEvent { broker: 3, is_failure: true }));
+        let request = decode_log_dir_event(&encode_roles_event(3));
+        assert_eq!(request, Ok(LogDirEvent { broker: 3, is_failure: false }));
         assert!(decode_log_dir_event(b"{}").is_err());
     }
 

@@ -6,6 +6,7 @@
 #![allow(clippy::disallowed_methods, reason = "ends what the start has started")]
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval_at, sleep, timeout};
 use tracing::{info, warn};
+
+use crate::membership::session_file::{self, Machine};
 
 /// Time without an answer after which the hand-over ends. The close of the session may take 2 s more, and Docker kills after 10 s.
 const MIN_SILENCE: Duration = Duration::from_secs(5);
@@ -61,6 +64,7 @@ pub(crate) async fn shut_down(
     stop: &watch::Sender<bool>,
     net_stop: &watch::Sender<bool>,
     membership: tokio::task::JoinHandle<()>,
+    session_dir: PathBuf,
 ) {
     info!("[KafkaServer id={}] shutting down", broker.id);
     if let Some(fetchers) = broker.replicas.fetchers() {
@@ -83,8 +87,17 @@ pub(crate) async fn shut_down(
         let epoch = broker.epoch();
         let inventory = broker.replicas.inventory().cloned();
         let close = move || {
+            // The folder is still locked, so a session of this boot in the file is this run's.
+            let machine = Machine::read();
+            let session = session_file::load(&session_dir, &machine);
+
             let unsettled = inventory.map(|one| one.unsettled_dirs()).unwrap_or_default();
             logs.close_with_unsettled(epoch, &unsettled);
+
+            // ZooKeeper may have missed the close. If this note fails, the next boot only waits for the session's end.
+            if let Some(session) = session {
+                let _ = session_file::mark_ended(&session_dir, session.id, &machine);
+            }
         };
         let _ = tokio::task::spawn_blocking(close).await;
     }

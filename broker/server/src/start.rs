@@ -248,6 +248,7 @@ async fn run_broker(
     let (net_stop, net_stopped) = watch::channel(false);
     // other brokers and the controller may call as soon as the registration is seen
     net.serve(&broker, &net_stopped);
+    let session_dir = membership.log_dir.clone();
     let membership = spawn_task(membership.run(events));
     let end = tokio::select! {
         started = wait_until_started(&broker, is_started) => {
@@ -265,7 +266,7 @@ async fn run_broker(
         stop = stop_events.wait() => stop,
     };
 
-    shut_down(&broker, &stop, &net_stop, membership).await;
+    shut_down(&broker, &stop, &net_stop, membership, session_dir).await;
     info!(target: proto_runtime::logging::STARTUP, "[KafkaServer id={}] shut down completed", broker.id);
     end
 }

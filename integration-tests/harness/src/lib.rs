@@ -1,6 +1,7 @@
 //! Harness of the integration tests: real processes of this project's and of Apache's, and load on them. It depends on
 //! neither server.
 
+pub mod board;
 pub mod broker;
 pub mod card;
 pub mod certificates;

@@ -7,7 +7,7 @@ use broker_common::config::KafkaConfig;
 use proto_client::zk_client::{ClientConfig, States, ZkClient, ZkEvents};
 use tracing::{info, warn};
 
-use super::session;
+use super::session_file::{self, Machine};
 
 /// Reason why there is no session.
 #[derive(Debug, thiserror::Error)]
@@ -68,7 +68,7 @@ pub(crate) async fn close_old(
     log_dir: &std::path::Path,
     limit: Duration,
 ) -> Result<(), ConnectError> {
-    let Some(old) = session::load(log_dir) else {
+    let Some(old) = session_file::load(log_dir, &Machine::read()) else {
         return Ok(());
     };
 
@@ -86,7 +86,7 @@ pub(crate) async fn close_old(
         _ => {}
     }
 
-    session::remove_session_file(log_dir);
+    session_file::remove(log_dir);
     Ok(())
 }
 

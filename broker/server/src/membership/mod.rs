@@ -3,7 +3,7 @@
 //!
 //! `lifecycle` decides about session and registration, `session_task` carries it out and owns the controller while
 //! this broker has it; `registration` and `election` are what it does in ZooKeeper;
-//! `connect` opens a session; `lease_keeper` renews this broker's lease;
+//! `connect` opens a session, and `session_file` keeps it for the next start; `lease_keeper` renews this broker's lease;
 //! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number,
 //! and `former_settings` moves its stored settings; `configs`
 //! keeps what /config has, and `users` the passwords among it; `acls` follows the ACLs of clients, `tokens` their
@@ -27,6 +27,7 @@ mod lease_keeper;
 pub mod lifecycle;
 pub mod registration;
 pub(crate) mod session;
+pub(crate) mod session_file;
 pub(crate) mod session_task;
 pub(crate) mod tokens;
 pub(crate) mod users;

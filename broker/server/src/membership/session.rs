@@ -1,30 +1,18 @@
-//! One session's events as a set of paths to look at, and the file by which the next run finds a
-//! session that a kill has left behind.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "starts the task that takes events, keeps a small file"
-)]
+//! One session's events as a set of paths to look at.
+#![allow(clippy::disallowed_methods, reason = "starts the task that takes events")]
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fs;
-use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use broker_cluster::controller::request::QueueMarks;
 use broker_common::zk::paths;
 use broker_storage::metrics::Metrics;
-use broker_storage::shard::boot_id;
 use broker_storage::threads::spawn_task;
 use indexmap::IndexMap;
-use proto_client::zk_client::{ConnectHistory, Credentials, SessionState, ZkEvent, ZkEvents};
+use proto_client::zk_client::{ConnectHistory, SessionState, ZkEvent, ZkEvents};
 use tokio::sync::{Notify, oneshot};
 use tracing::{info, warn};
-
-/// Kafka looks at directories only, so it never sees this one.
-const FILE: &str = ".zookeeper-session";
 
 /// The pause between two listings of a folder of notifications, for each of its children.
 const PAUSE_PER_CHILD: Duration = Duration::from_micros(20);
@@ -261,50 +249,6 @@ fn count(state: SessionState, metrics: &Metrics) {
     }
 }
 
-fn session_file(log_dir: &Path) -> PathBuf {
-    log_dir.join(FILE)
-}
-
-/// The session that a former run has left, if it left one. A copy of the file is ignored: its session may belong to a live
-/// broker. The copy in a disk's image has the same inode, but is read in another boot.
-pub(crate) fn load(log_dir: &Path) -> Option<Credentials> {
-    let path = session_file(log_dir);
-    let text = fs::read_to_string(&path).ok()?;
-    let mut parts = text.split_whitespace();
-    let id = parts.next()?;
-    let password = parts.next()?;
-    let inode = parts.next()?;
-    if inode.parse() != Ok(fs::metadata(path).ok()?.ino()) {
-        return None;
-    }
-    if parts.next().is_some_and(|boot| boot != boot_id()) {
-        return None;
-    }
-
-    let id = u64::from_str_radix(id, 16).ok()? as i64;
-    let bytes = (0..password.len() / 2).map(|at| {
-        password.get(at * 2..at * 2 + 2).and_then(|hex| u8::from_str_radix(hex, 16).ok())
-    });
-    Some(Credentials { id, password: bytes.collect::<Option<_>>()? })
-}
-
-/// Remembers the session, for the owner of the broker's files alone.
-pub(crate) fn store(log_dir: &Path, credentials: &Credentials) -> io::Result<()> {
-    let hex: String = credentials.password.iter().map(|byte| format!("{byte:02x}")).collect();
-    let file = session_file(log_dir);
-    let new = log_dir.join(".zookeeper-session.tmp");
-    let mut out =
-        fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-    let inode = out.metadata()?.ino();
-    writeln!(out, "{:x} {hex} {inode} {}", credentials.id, boot_id())?;
-    fs::rename(new, file)
-}
-
-/// The session was closed: there is nothing to find.
-pub(crate) fn remove_session_file(log_dir: &Path) {
-    let _ = fs::remove_file(session_file(log_dir));
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -373,26 +317,5 @@ mod tests {
 
         state.paths.insert(paths::CONFIG_CHANGES.to_owned(), now);
         assert!(state.take_first(now + MAX_LISTING_PAUSE).is_some());
-    }
-
-    #[test]
-    fn the_file_keeps_a_session_for_its_owner_alone() {
-        use std::os::unix::fs::PermissionsExt;
-        let dir = tempfile::tempdir().unwrap();
-        assert!(load(dir.path()).is_none());
-        let session = Credentials { id: -5, password: vec![0, 255, 7] };
-        store(dir.path(), &session).unwrap();
-        assert_eq!(load(dir.path()), Some(session));
-        let mode = fs::metadata(session_file(dir.path())).unwrap().permissions().mode();
-        assert_eq!(mode & 0o777, 0o600);
-        let copy = tempfile::tempdir().unwrap();
-        fs::copy(session_file(dir.path()), session_file(copy.path())).unwrap();
-        assert_eq!(load(copy.path()), None, "of a broker that may live");
-        let file = session_file(dir.path());
-        let text = fs::read_to_string(&file).unwrap();
-        fs::write(&file, text.replace(&boot_id(), "another-boot")).unwrap();
-        assert_eq!(load(dir.path()), None, "a cloned disk has the same inode");
-        remove_session_file(dir.path());
-        assert!(load(dir.path()).is_none());
     }
 }

@@ -45,7 +45,8 @@ use super::groups::read_protocols;
 use super::lease_keeper;
 use super::lifecycle::{Lifecycle, Next, Obstacle, Seen};
 use super::registration::{Registration, register};
-use super::session::{self, Inbox, SessionEvent};
+use super::session::{Inbox, SessionEvent};
+use super::session_file::{self, Machine};
 use super::tokens::TokenChanges;
 
 /// Delay before a controller that had to resign starts again.
@@ -334,15 +335,19 @@ impl ClusterMembership {
         }
 
         // ZooKeeper may complete the registration after a kill. The next run must be able to close its session then.
-        let stored = session::store(&self.log_dir, &self.client.session());
+        let stored = session_file::store(&self.log_dir, &self.client.session(), &Machine::read());
 
         self.info.timestamp_ms = now_ms();
         match self.try_register(&self.client).await {
             Ok(Seen::Registered) => {
                 self.ids = None;
-                if let Err(e) = stored {
-                    warn!("the session cannot be kept in {}: {e}", self.log_dir.display());
-                }
+                // The broker does not wait for a disk that stalls. Without the file, its next start only takes longer.
+                let log_dir = self.log_dir.clone();
+                tokio::task::spawn_blocking(move || {
+                    if let Err(e) = stored.and_then(|()| session_file::sync(&log_dir)) {
+                        warn!("the session cannot be kept in {}: {e}", log_dir.display());
+                    }
+                });
                 self.broker.zk.set(Some(self.client.clone()));
                 Seen::Registered
             }

@@ -21,6 +21,7 @@ mod disk_errors;
 mod disk_limit;
 mod exporter;
 mod firewall;
+mod former_session;
 mod full_disk;
 mod handover;
 mod kafka_4;

@@ -289,8 +289,8 @@ impl World {
         self.lose_copies(index, true, |world| world.lose_unsynced(index));
         let node = &mut self.nodes[index];
         (node.is_dark, node.volume.has_lost_power) = (true, true);
-        // The next boot ignores the session file. Runs without accidents are too short to wait for that session's end.
-        node.volume.has_session &= !self.plan.has_accidents();
+        // Without a proof, the next boot ignores the session file. Runs without accidents are too short to wait for that session's end.
+        node.volume.has_session &= node.volume.is_end_proved || !self.plan.has_accidents();
         self.end_process(index);
     }
 
@@ -339,6 +339,7 @@ impl World {
         let is_clean = is_clean && process.logs.inventory.unsettled_dirs().is_empty();
         self.checkpoint(node);
         self.nodes[node].volume.was_clean = is_clean;
+        self.nodes[node].volume.is_end_proved = true;
         // Its session closes, unless ZooKeeper is out of reach. So the next start still has the credentials.
         if let Some(link) = self.sessions.get_mut(&session) {
             link.owner = None;
@@ -428,6 +429,8 @@ impl World {
             Output::Registers(credentials) => {
                 self.nodes[node].stored_session = Some(credentials);
                 self.nodes[node].volume.has_session = true;
+                // The seed decides which machines are Raspberry Pis.
+                self.nodes[node].volume.is_end_proved = (self.plan.seed >> node) & 1 == 1;
             }
             Output::Registered(epoch, credentials) => {
                 process.epoch = epoch;

@@ -51,6 +51,8 @@ pub(super) struct Volume {
     pub(super) has_lost_power: bool,
     /// its session file counts
     pub(super) has_session: bool,
+    /// that file proves the end of its run in another boot too: it names a Raspberry Pi, or a stop has marked it
+    pub(super) is_end_proved: bool,
     /// the run number in its inventory when its last process ended
     pub(super) run: u64,
     pub(super) clock_note: String,
@@ -79,7 +81,8 @@ impl Volume {
 
     /// Notes that the disk is next used in another boot.
     pub(super) fn reboot(&mut self) {
-        (self.has_lost_power, self.has_session) = (true, false);
+        self.has_lost_power = true;
+        self.has_session &= self.is_end_proved;
     }
 
     /// Makes this empty disk an image of another.

@@ -17,7 +17,7 @@ use crate::log::{checkpoint, ops};
 use crate::shard::shared::dirs::LogDirs;
 
 /// The kernel gives each boot an id; containers have that of their host.
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+pub const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 #[derive(Debug)]
 pub struct BootNotes {

@@ -22,7 +22,7 @@ use crate::report::{CPU_PER_REQUEST, RESIDENT, Report};
 use crate::zk_load::{ZkLoad, ZkOp};
 
 /// An ensemble runs the build that the tests' harness finds, so it has no baseline.
-const PROGRAMS: [Program; 2] = [Program::Apache, Program::Ours];
+pub(crate) const PROGRAMS: [Program; 2] = [Program::Apache, Program::Ours];
 const SERVERS: usize = 3;
 const SESSION_MS: i32 = 40_000;
 const ZNODES: usize = 1_000_000;
@@ -47,14 +47,14 @@ pub(crate) fn under_load(plan: &Plan, dir: &Path, report: &mut Report) -> Result
     Ok(())
 }
 
-fn kind_of(program: Program) -> Kind {
+pub(crate) fn kind_of(program: Program) -> Kind {
     match program.is_java() {
         true => Kind::Java("3.9.5"),
         false => Kind::Ours,
     }
 }
 
-fn start(dir: &Path, program: Program) -> Result<Ensemble> {
+pub(crate) fn start(dir: &Path, program: Program) -> Result<Ensemble> {
     let (dir, kind) = (&dir.join(program.key()), kind_of(program));
     let mut ensemble = Ensemble::local(dir, SERVERS, 0)
         .line("tickTime=2000")

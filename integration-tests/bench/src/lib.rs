@@ -25,6 +25,7 @@ pub mod program;
 mod reads;
 pub mod report;
 mod rest;
+mod returns;
 mod scale;
 mod scrub;
 mod security;
@@ -48,8 +49,9 @@ use report::Report;
 type Run = fn(&Plan, &Path, &mut Report) -> Result<()>;
 
 /// Each does nothing unless the plan wants one of its loads.
-const RUNS: [(&str, Run); 17] = [
+const RUNS: [(&str, Run); 18] = [
     ("starts with full logs", starts::run),
+    ("the return of six servers", returns::run),
     ("a day of sensors", sensors::run),
     ("large installations", scale::run),
     ("consumers that catch up", reads::run),

@@ -3,7 +3,9 @@
 use crate::kafka::{self, cleaning, transactions};
 use crate::program::Program;
 use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, P50, P99, RESIDENT};
-use crate::{groups, logs, reads, scale, scrub, sensors, starts, tails, temporary, zookeeper};
+use crate::{
+    groups, logs, reads, returns, scale, scrub, sensors, starts, tails, temporary, zookeeper,
+};
 
 pub(crate) struct Headline {
     pub(crate) load: &'static str,
@@ -39,7 +41,9 @@ pub(crate) const HEADLINES: [Headline; 12] = [
 
 /// The rows of the manual's second table, which the chart does not have.
 #[rustfmt::skip]
-pub(crate) const DETAILS: [Headline; 8] = [
+pub(crate) const DETAILS: [Headline; 10] = [
+    headline(returns::AFTER_POWER_CUT, returns::SECONDS, "six servers on simulated Pis: first write after a power cut", "s"),
+    headline(returns::AFTER_SCRIPT, returns::SECONDS, "six servers on simulated Pis: first write after the stop script", "s"),
     headline(sensors::LOAD, P50, "50 sensors: median time until three replicas have a record", "ms"),
     headline(sensors::LOAD, sensors::COMPILERS, "50 sensors: further share of a core for a broker's JIT compilers", "%"),
     headline(kafka::SMALL_PRODUCE, P99, "produce 1 KB, 5 in flight: p99", "ms"),
@@ -70,7 +74,8 @@ const fn goal(
 
 const APACHE: Option<Program> = Some(Program::Apache);
 
-const GOALS: [Goal; 8] = [
+const GOALS: [Goal; 9] = [
+    goal(returns::AFTER_POWER_CUT, returns::SECONDS, None, 3.0),
     goal(starts::AFTER_POWER_CUT, starts::READ, None, 150.0),
     goal(reads::TINY_BATCHES, CPU_PER_GB, APACHE, 2.4),
     goal(reads::LARGE_BATCHES, CPU_PER_GB, APACHE, 1.0),

@@ -63,10 +63,11 @@ pub(super) fn set_aside(
     let part = Part { whole: ours, paths: &loss.paths };
     let is_mostly_missing = loss.missing * 2 >= loss.total;
     let image: &dyn ImageSource = if is_mostly_missing { ours } else { &part };
-    let kind = if is_mostly_missing {
-        TREE
-    } else if loss.may_be_outdated {
+    // Clients that empty a queue may delete most znodes. One that both states have shows that they share their past.
+    let kind = if loss.may_be_outdated && loss.missing < loss.total {
         OUTDATED
+    } else if is_mostly_missing {
+        TREE
     } else {
         ZNODES
     };

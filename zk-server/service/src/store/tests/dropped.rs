@@ -41,6 +41,7 @@ fn copy_has_each_znode_that_the_new_state_does_not_have() {
         (snapshot(with(9, &[("/c/d", 4, 4)])), "dropped.znodes.5: /c /c/d"),
         (snapshot(with(3, &[])), "dropped.znodes.5: /c /c/d"),
         (snapshot(state(9, &[("/a", 7, 7)])), "dropped.tree.5: /a /b /c /c/d"),
+        (snapshot(state(9, &[("/c", 3, 3)])), "dropped.outdated.5: /a /b /c /c/d"),
         (Replacement::Truncation(Zxid(5)), ""),
         (Replacement::Truncation(Zxid(4)), "dropped.znodes.5: /c /c/d"),
         (Replacement::Truncation(Zxid(0)), "dropped.tree.5: /a /b /c /c/d"),

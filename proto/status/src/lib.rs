@@ -10,6 +10,7 @@ pub mod findings;
 pub mod history;
 pub mod http;
 mod probe;
+pub mod refused_data;
 pub mod scrub;
 pub mod tool;
 pub mod why;

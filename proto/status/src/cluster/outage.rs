@@ -111,7 +111,8 @@ pub fn group_by_cause(findings: &[Finding]) -> Vec<Vec<&Finding>> {
     groups
 }
 
-fn may_have_quorum(servers: &[Server]) -> bool {
+/// Returns false if all servers are known to be down or without a leader.
+pub fn may_have_quorum(servers: &[Server]) -> bool {
     let may_serve =
         |one: &Server| !matches!(one.state, State::Down | State::NotServing | State::ReadOnly);
     servers.is_empty() || servers.iter().any(may_serve)

@@ -49,6 +49,8 @@ pub struct Folder {
     pub snapshot_bytes: Option<u64>,
     /// files with znodes that another history has replaced, in a `dataDir`
     pub dropped_znodes: Vec<String>,
+    /// the reason why the last start has not used the data, in a `dataDir`
+    pub refusal: Option<String>,
     /// it has the folder of a node's voter, and the facts of a `dataDir` are those of that folder
     pub has_voter: bool,
     /// the state of the background check

@@ -193,6 +193,7 @@ fn add_folders(machine: &mut Machine, file: &ConfigFile) {
             folder.has_voter = voter_dir.is_some();
             folder.snapshot_bytes = storage::snapshot_bytes(path);
             folder.dropped_znodes = storage::dropped_znodes(path);
+            folder.refusal = crate::refused_data::read(path);
 
             // A broker answers for its own folders, because its file does not list the damage.
             if key == "dataDir" || folder.has_voter {

@@ -79,6 +79,7 @@ rules! {
     EvenVoters: Some("even"), None;
     OneHost: Some("one-host"), None;
     Purge: Some("purge"), None;
+    RefusedData: Some("refused-data"), None;
     DroppedZnodes: Some("dropped-znodes"), None;
     NoQuorum: None, Some("no-quorum");
     ServerDown: Some("quorum"), Some("server-down");

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::escape::{name_or, shell_word};
 use proto::kafka::listener::{address_of, split_listener};
+use proto_status::cluster::outage::may_have_quorum;
 use proto_status::doctor::checks::find_duplicates;
 use proto_status::doctor::facts::{ConfigFile, Facts, Kind, Topic, host_of, is_local};
 use proto_status::findings::{Finding, Rule};
@@ -40,6 +41,23 @@ pub(super) fn check_session_timeout(facts: &Facts) -> Vec<Finding> {
         })
     });
     outside.collect()
+}
+
+/// Names the key with which a leader serves without ZooKeeper, while brokers run and cannot renew their leases.
+pub(super) fn check_lease_without_quorum(facts: &Facts) -> Vec<Finding> {
+    let mut files = facts.files(Kind::Broker).peekable();
+    let is_lease_off = files.peek().is_some()
+        && files.all(|(_, file)| file.number("failover.lease.ms") == Some(-1));
+    let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
+    let has_followers = topics.flat_map(|topic| &topic.partitions).any(|one| one.in_sync.len() > 1);
+    if is_lease_off || !has_followers || may_have_quorum(&facts.servers()) {
+        return Vec::new();
+    }
+
+    let sentence = "without a quorum, a leader refuses acks=1 too while a member of its ISR is absent, because that one may lead by now";
+    let command = "bring the quorum back, and restart no broker before that. To serve in a later outage, at the risk of losing those \
+        records, set failover.lease.ms=-1 on all brokers";
+    vec![Rule::ServerDown.error(sentence, command)]
 }
 
 pub(super) fn check_duplicate_ids(facts: &Facts) -> Vec<Finding> {

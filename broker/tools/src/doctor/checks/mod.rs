@@ -24,6 +24,7 @@ pub(super) const CHECKS: &[Check] = &[
     access::check_rights,
     access::check_client_certificates,
     brokers::check_session_timeout,
+    brokers::check_lease_without_quorum,
     brokers::check_duplicate_ids,
     brokers::check_data,
     brokers::check_node_folders,

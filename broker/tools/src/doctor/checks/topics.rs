@@ -309,7 +309,9 @@ fn explain_leaderless(facts: &Facts, kafka: &Kafka) -> Option<(String, String)> 
         let why = "No replica is known to have all records, so the election waits for a broker or its disk";
         return Some((
             why.into(),
-            format!("start the awaited broker with its own disk. This names it: {recover}"),
+            format!(
+                "start the awaited broker with its own disk. To serve without its records, add --topic NAME --accept-loss to this command, which names it: {recover}"
+            ),
         ));
     }
 
@@ -317,7 +319,9 @@ fn explain_leaderless(facts: &Facts, kafka: &Kafka) -> Option<(String, String)> 
     let start = start_command(facts, Kind::Broker);
     Some((
         why,
-        format!("{recover} shows the choices; for each of these brokers that is stopped, {start}"),
+        format!(
+            "{recover} shows the choices, such as --accept-loss to serve without them; for each of these brokers that is stopped, {start}"
+        ),
     ))
 }
 

@@ -249,6 +249,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     ),
     ("purge", |f| line(f, Kind::ZooKeeper, "autopurge.purgeInterval", "0"), "never deleted"),
     ("quorum", |f| stop_members(f, 1), "pi1:2181 does not answer; 2 others serve"),
+    ("quorum", |f| stop_members(f, 3), "refuses acks=1 too"),
     ("quorum", |f| stop_members(f, 3), "there is no majority"),
     (
         "session",
@@ -385,6 +386,11 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "reach back 3 days, and at their rates the disk is full in 10 days",
     ),
     ("disk-plan", |f| settings(f).retention_ms = None, "needs 30 GiB more"),
+    (
+        "refused-data",
+        |f| f.machines[0].folders[0].refusal = Some("log.1 is damaged".into()),
+        "log.1 is damaged",
+    ),
     (
         "dropped-znodes",
         |f| f.machines[0].folders[0].dropped_znodes = vec!["/zk/version-2/dropped.tree.5".into()],

@@ -307,12 +307,17 @@ pub(super) fn check_quorum(facts: &Facts) -> Vec<Finding> {
         (false, _) => (Level::Error, "; there is no majority".to_owned()),
     };
 
+    let do_all_run = servers.iter().all(|one| one.state != State::Down);
     let mut found = Vec::new();
     for (member, server) in facts.members().iter().zip(&servers) {
         let kind = if server.is_of_node { Kind::Broker } else { Kind::ZooKeeper };
         let start = start_command(facts, kind);
         let (problem, command) = match server.state {
             State::Leader | State::Follower | State::Observer | State::Standalone => continue,
+            State::NotServing | State::ReadOnly if do_all_run => (
+                "runs, and is in no quorum",
+                "all servers run, so run the doctor on each machine, and read their logs: they cannot use their files, or cannot reach each other",
+            ),
             State::NotServing | State::ReadOnly => (
                 "runs, and is in no quorum",
                 "leave it running. Start the servers that do not answer, and read in its log which ones it cannot reach",

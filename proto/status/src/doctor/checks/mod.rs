@@ -63,6 +63,7 @@ const CHECKS: &[Check] = &[
     ensemble::check_even_voters,
     ensemble::check_single_host,
     ensemble::check_autopurge,
+    storage::check_refused_data,
     storage::check_dropped_znodes,
     ensemble::check_quorum,
     ensemble::check_lag,

@@ -33,6 +33,18 @@ pub(super) fn check_fsync(facts: &Facts) -> Vec<Finding> {
     })
 }
 
+pub(super) fn check_refused_data(facts: &Facts) -> Vec<Finding> {
+    findings_per_item(
+        facts,
+        |machine| machine.folders.iter().filter_map(|folder| folder.refusal.as_ref()).collect(),
+        |_, message| {
+            let sentence = format!("the last start has not accepted the stored znodes: {message}");
+            let command = "follow that advice. Stop the server before you change its files, and then start it again";
+            Some(Rule::RefusedData.error(sentence, command))
+        },
+    )
+}
+
 pub(super) fn check_dropped_znodes(facts: &Facts) -> Vec<Finding> {
     findings_per_item(
         facts,

@@ -103,13 +103,14 @@ impl ZkWorld {
         let mut store = Store::open(Arc::new(disk.clone()), files)?;
         let mut restoring = Restoring { database: Database::new(types, true), types };
         store.recover(&mut restoring)?;
-        let database = restoring.database;
+        let mut database = restoring.database;
         assert_eq!(database.digest_mismatches(), 0, "the log tells of another tree");
+        let work = database.take_unsaved_image().map(Work::Snapshot).into_iter().collect();
         Ok(Self {
             now,
             server: Server::new(settings, database, now),
             store,
-            work: VecDeque::new(),
+            work,
             appended: None,
             wires: BTreeMap::new(),
             next_conn: 1,

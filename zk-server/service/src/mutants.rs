@@ -94,6 +94,8 @@ pub enum Mutant {
     EmptyVotesAtOnce,
     /// a scrub or a synchronization writes `currentEpoch` into a folder that has lost its history
     EpochWithoutHistory,
+    /// members in doubt vote with their files while a voter is absent
+    DoubtEndsWithoutAll,
 }
 
 /// Whether one of the bugs is in that take a leader's lease away.

@@ -32,6 +32,7 @@ mod quorum_port;
 mod quorum_sasl;
 mod quorum_tls;
 mod reconfig;
+mod restarts;
 mod sasl;
 mod scrub;
 mod store_java;

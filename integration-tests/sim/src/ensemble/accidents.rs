@@ -13,7 +13,7 @@ use super::world::{Event, World};
 use crate::disk::Folder;
 
 pub(super) const DATA_DIR: &str = "/data/version-2";
-const LOG_DIR: &str = "/logs/version-2";
+pub(super) const LOG_DIR: &str = "/logs/version-2";
 const YEAR_MS: i64 = 365 * 86_400_000;
 /// Number of refused starts after which the operator follows the server's message.
 const MAX_REFUSALS: u32 = 2;
@@ -103,6 +103,9 @@ pub enum Step {
     Remove(Removal),
     /// All stop, and the member with all transactions starts last.
     RestartAfter(Removal),
+    /// The operator copies the files of all voters, and later brings most of them back.
+    BackUp,
+    RollBack(Vec<[Folder; 2]>),
     /// The server gets its own disks back.
     Return(usize),
     /// The operator empties a member that no quorum has refilled since its start.
@@ -192,6 +195,9 @@ impl Plan {
 impl World {
     pub(super) fn schedule_accidents(&mut self) {
         self.schedule_removal();
+        if let Some(at) = self.plan.backup_at {
+            self.schedule(at, Event::Accident(Step::BackUp));
+        }
         if let Some(at) = self.plan.new_disk_at {
             let outdated = self.rng.below(3);
             self.schedule(at, Event::Accident(Step::Outdate(outdated)));
@@ -221,6 +227,8 @@ impl World {
             Step::NewDisk { outdated } => self.start_with_new_disk(outdated),
             Step::Remove(removal) => self.remove_files(removal),
             Step::RestartAfter(removal) => self.restart_after(removal),
+            Step::BackUp => self.back_up(),
+            Step::RollBack(backups) => self.roll_back(backups),
             Step::Return(server) => self.return_disks(server),
             Step::GiveUp { server, life } => self.give_up_refill(server, life),
             Step::SetClock { server, by_ms } => self.servers[server].wall_offset_ms += by_ms,
@@ -341,7 +349,7 @@ impl World {
     }
 
     /// Switches a machine off, and gives it other files. Returns those that it had.
-    fn replace_disks(
+    pub(super) fn replace_disks(
         &mut self,
         index: usize,
         disks: Disks,

@@ -11,6 +11,7 @@ use super::lock_scenarios::{
     LEARNERS_CUT, NEW_SESSIONS_MOVE, OVERLOAD, PACKET_LOSS, PAIR_CUT, TWO_LEADERS,
 };
 use super::plan::{MS, SECOND};
+use super::rollbacks::MOST_ROLLED_BACK;
 use super::scenarios::{
     DIFF, SNAP, Scenario, TRUNC, always, by_snapshot, often, uncommitted_tails,
 };
@@ -616,6 +617,7 @@ pub const SCENARIOS: &[Scenario] = &[
     PAIR_CUT,
     LOG_DISK_ABSENT,
     NEW_DISK,
+    MOST_ROLLED_BACK,
     EMPTIED_WHILE_RUNNING,
     TWO_EMPTIED,
     TWO_OLDER,

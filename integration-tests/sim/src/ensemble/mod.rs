@@ -44,6 +44,7 @@ mod partitions;
 pub mod plan;
 pub mod ports;
 pub mod restores;
+mod rollbacks;
 pub mod scenarios;
 pub mod server;
 mod sessions;

@@ -74,6 +74,7 @@ impl World {
                     }
                     self.judge([history::abandoned(&reason)]);
                 }
+                PeerEvent::VotesInDoubt { zxid, .. } => self.on_vote_in_doubt(index, zxid.0),
                 PeerEvent::Offers { at, taken } => self.offers(index, at, taken),
                 PeerEvent::Restored(restored) => self.restored(restored.at),
                 PeerEvent::NotRestored { .. } => self.coverage.happened("restore given up"),

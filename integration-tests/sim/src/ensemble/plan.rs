@@ -60,6 +60,8 @@ pub struct Plan {
     pub has_log_disk: bool,
     /// the beginning of the loss of one disk, which must cost no transaction
     pub new_disk_at: Option<u64>,
+    /// the time of the backup to which most members are rolled back
+    pub backup_at: Option<u64>,
     /// the removal of a running member's files, which must cost no transaction either
     pub removal: Option<Removal>,
     /// `readonlymode.enabled`; some clients are content to read then
@@ -249,6 +251,7 @@ impl Plan {
             accidents: Vec::new(),
             has_log_disk: false,
             new_disk_at: None,
+            backup_at: None,
             removal: None,
             read_only: false,
             spares: 0,

@@ -288,7 +288,8 @@ impl World {
         let others: Vec<ServerId> = others.filter(|&other| other != id).collect();
         let open = match server.view.is_quorum(&others) {
             true => Worker::open_member,
-            false => Worker::open,
+            false if others.is_empty() => Worker::open,
+            false => Worker::open_needed_member,
         };
         let (mut worker, loaded) = open(store, server.database_settings()).map_err(text)?;
         server.refills = loaded.damage.is_some();
@@ -296,6 +297,7 @@ impl World {
         let epochs = worker.load_epochs(last).map_err(text)?;
         let start = PeerStart {
             database: loaded.database,
+            doubted: loaded.doubted,
             current_epoch: epochs.current,
             accepted_epoch: epochs.accepted,
             active: server.view.clone(),

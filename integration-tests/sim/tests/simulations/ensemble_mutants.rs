@@ -304,6 +304,16 @@ fn emptied_member_elects_an_outdated_one() {
 }
 
 #[test]
+fn members_in_doubt_elect_without_the_whole_one() {
+    let scenario = Scenario::find("most members are in doubt").expect("a scenario of this name");
+    let failure =
+        found(Mutant::DoubtEndsWithoutAll, |seed| scenario.plan(seed)).expect("a failure");
+    let signs =
+        ["AcknowledgedIsKept", "Agreement", "PrefixConsistency", "PrimaryIntegrity", "Leadership2"];
+    assert!(signs.contains(&failure.property), "{failure}");
+}
+
+#[test]
 fn epoch_in_an_emptied_folder_empties_the_ensemble() {
     for work in [Work::Scrub, Work::SyncFromMemory] {
         let plan = |step| Plan::with_removal(0, work, step + 1);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::quorum::{Notification, PeerState};
 
+use crate::extensions::doubt;
 use crate::ids::{Epoch, ServerId, Zxid};
 use crate::mutants::{self, Mutant};
 
@@ -42,7 +43,21 @@ impl Vote {
     }
 
     pub(super) fn is_abstention(&self) -> bool {
-        self.zxid == Zxid(i64::MIN)
+        self.zxid == Zxid(i64::MIN) || self.is_in_doubt()
+    }
+
+    /// Returns the abstention by which a member in doubt shows how far its files reach.
+    pub(super) fn in_doubt(me: ServerId, basis: Basis, round: i64) -> Self {
+        Self { leader: me, zxid: basis.zxid, round, peer_epoch: doubt::mark(basis.epoch) }
+    }
+
+    pub(super) fn is_in_doubt(&self) -> bool {
+        doubt::read(self.peer_epoch).is_some()
+    }
+
+    /// Returns the vote that its sender would give without a doubt.
+    pub(super) fn without_doubt(self) -> Self {
+        Self { peer_epoch: doubt::read(self.peer_epoch).unwrap_or(self.peer_epoch), ..self }
     }
 
     /// Whether that leader's history is at least this long.

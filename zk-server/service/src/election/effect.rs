@@ -19,4 +19,6 @@ pub enum Effect {
     LooksAgain { server: ServerId, later: bool },
     /// The server has no data, and no longer waits for these voters before it helps to elect a leader.
     VotesWithout { unheard: Vec<ServerId> },
+    /// The server is in doubt, and votes with its files all the same. This leader has the longest history.
+    VotesInDoubt { leader: ServerId },
 }

@@ -14,6 +14,7 @@
 //! - A server without a history (last zxid -1) never leads, and its vote is not counted. It may have lost what it had
 //!   acknowledged, so it only joins a leader that the others have elected.
 //! - A voter with an empty history waits for the other voters before it votes for data (`machine/empty.rs`).
+//! - A voter in doubt votes only after it has compared the histories of all voters (`machine/doubt.rs`).
 //! - While a configuration is proposed, a candidate needs a quorum of that one and of the active one.
 //!
 //! A decision only nominates a leader. Two servers can believe that they have won, because votes change while they travel.

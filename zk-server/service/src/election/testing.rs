@@ -60,9 +60,14 @@ impl Table {
 
     /// A server starts with this much in its log and looks for a leader.
     pub(super) fn start(&mut self, id: i64, epoch: i64, zxid: i64) {
+        self.start_with_doubt(id, epoch, zxid, false);
+    }
+
+    pub(super) fn start_with_doubt(&mut self, id: i64, epoch: i64, zxid: i64, is_in_doubt: bool) {
         let basis = basis(epoch, zxid);
         let settings = Settings { reconfig: true, ..Settings::default() };
-        let election = Election::new(ServerId(id), settings, self.view.clone(), basis);
+        let mut election = Election::new(ServerId(id), settings, self.view.clone(), basis);
+        election.set_in_doubt(is_in_doubt);
         self.bases.insert(id, basis);
         self.servers.insert(id, election);
         self.look(id);
@@ -93,6 +98,7 @@ impl Table {
                     assert_eq!(state == PeerState::Leading, vote.leader == ServerId(id));
                 }
                 Effect::VotesWithout { unheard } => self.unheard = unheard,
+                Effect::VotesInDoubt { .. } => {}
                 Effect::NewerView(view) => self.newer.push((id, view)),
                 Effect::LooksAgain { server, later } => {
                     self.looks_again.push((id, server.0, later));

@@ -3,6 +3,7 @@
 //!
 //! | module | carrier | meaning |
 //! | --- | --- | --- |
+//! | [`doubt`] | the epoch of a vote | the sender's files may be incomplete |
 //! | [`fingerprint`] | bytes after the epoch of ACKEPOCH | checksums of the learner's history |
 //! | [`renewal`] | the zxid of PING, and a REVALIDATE of session 0 | the leases of leader and learners |
 //! | [`report`] | entries among the sessions in an answer to PING | a nearly full disk, and covered learners |
@@ -13,6 +14,7 @@
 //! One mark is part of the tree, and so of each snapshot: [`crate::tree::Database::restore_at`] records a restore in the stat of
 //! `/zookeeper`.
 
+pub(crate) mod doubt;
 pub(crate) mod fingerprint;
 pub(crate) mod greeting;
 pub(crate) mod renewal;

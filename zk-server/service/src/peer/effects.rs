@@ -117,6 +117,8 @@ impl Peer {
         if !self.has_data() {
             let zxid = database.last_zxid();
             self.events.push(PeerEvent::Refilled { zxid });
+            self.doubted = None;
+            self.election.set_in_doubt(false);
         }
         self.note_restore(&database);
 
@@ -212,6 +214,7 @@ impl Peer {
             _ if self.is_observer() => Mode::Observing,
             _ => Mode::Following,
         };
+        self.order_first_snapshot(out);
         self.start_server(mode, epoch);
         self.retries.reset();
         if let Some(leader) = self.learner().map(Learner::leader) {
@@ -235,6 +238,19 @@ impl Peer {
 
         // A learner's first report also begins its lease.
         self.report_disk_state();
+    }
+
+    /// Orders the snapshot with which serving begins. All transactions in the tree are committed now.
+    fn order_first_snapshot(&mut self, out: &mut Vec<PeerOutput>) {
+        // Elections in quick succession must not queue up images of the tree.
+        if self.is_snapshotting || !self.keeps_log() {
+            return;
+        }
+        let DatabaseOwner::Idle(database) = &mut self.db_owner else { return };
+        if let Some(order) = DiskOrder::first_snapshot(database) {
+            self.is_snapshotting = true;
+            self.send_disk_order(order, out);
+        }
     }
 
     pub(super) fn start_server(&mut self, mode: Mode, epoch: Epoch) {

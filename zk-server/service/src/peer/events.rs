@@ -14,6 +14,8 @@ pub enum PeerEvent {
     Looking,
     /// The server has no data, and helps to elect a leader without these voters.
     VotesWithout { unheard: Vec<ServerId> },
+    /// The server votes for this leader with files that are in doubt, and that end at `zxid`.
+    VotesInDoubt { leader: ServerId, zxid: Zxid },
     /// The election is over: this one leads.
     Leading { took_us: u64 },
     /// The election is over: that one leads.

@@ -6,6 +6,7 @@ use proto::quorum::Notification;
 use crate::core::io::Mode;
 use crate::election::{self, Basis};
 use crate::ids::{LinkId, ServerId};
+use crate::store::orders::DiskOrder;
 use crate::zab::learner::LINKS;
 use crate::zab::{self, Leader, Learner, Start};
 
@@ -64,7 +65,8 @@ impl Peer {
             return self.begin_role(leader, out);
         }
 
-        let basis = Basis { zxid: self.last_appended, epoch: self.current_epoch };
+        let zxid = self.doubted.as_ref().map_or(self.last_appended, |files| files.last_zxid());
+        let basis = Basis { zxid, epoch: self.current_epoch };
         let mut from_election = Vec::new();
         self.election.start_round(basis, self.now, &mut from_election);
         self.apply_election_effects(from_election, out);
@@ -172,6 +174,7 @@ impl Peer {
                 election::Effect::VotesWithout { unheard } => {
                     self.events.push(PeerEvent::VotesWithout { unheard })
                 }
+                election::Effect::VotesInDoubt { leader } => self.use_doubted_files(leader, out),
                 election::Effect::NewerView(view) => {
                     self.activate_config(view, out);
                     if matches!(self.role, Role::Looking(_)) {
@@ -193,6 +196,18 @@ impl Peer {
                 }
             }
         }
+    }
+
+    /// Makes the files in doubt this server's history, because it has voted with them.
+    fn use_doubted_files(&mut self, leader: ServerId, out: &mut Vec<PeerOutput>) {
+        let Some(database) = self.doubted.take() else { return };
+        debug_assert!(!self.has_data(), "a refill ends the doubt");
+
+        self.last_appended = database.last_zxid();
+        self.db_owner = DatabaseOwner::Idle(database);
+        self.set_commit_log_limit();
+        self.send_disk_order(DiskOrder::UseDoubtedFiles, out);
+        self.events.push(PeerEvent::VotesInDoubt { leader, zxid: self.last_appended });
     }
 
     /// The followers that may serve this observer, in the order in which it tries them (Java: `updateObserverMasterList`,

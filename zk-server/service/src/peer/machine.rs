@@ -58,6 +58,10 @@ pub struct Peer {
     pub(super) election: Election,
     pub(super) role: Role,
     pub(super) db_owner: DatabaseOwner,
+    /// the content of files that are in doubt, until this server votes with them or is refilled
+    pub(super) doubted: Option<Box<Database>>,
+    /// the snapshot with which a role has begun is still being written
+    pub(super) is_snapshotting: bool,
     pub(super) current_epoch: Epoch,
     pub(super) accepted_epoch: Epoch,
     pub(super) active: View,
@@ -110,12 +114,14 @@ pub struct Peer {
 impl Peer {
     /// A peer that begins to look for a leader with the first `Tick`.
     pub fn new(settings: PeerSettings, start: PeerStart, now: Now) -> Self {
-        let PeerStart { mut database, current_epoch, accepted_epoch, active, seen } = start;
+        let PeerStart { mut database, doubted, current_epoch, accepted_epoch, active, seen } =
+            start;
         database.committed_mut().set_limit(settings.commit_log_count);
         let last = database.last_zxid();
         let basis = Basis { zxid: last, epoch: current_epoch };
         let mut election = Election::new(settings.id, settings.election, active.clone(), basis);
         election.set_views(active.clone(), seen.clone());
+        election.set_in_doubt(doubted.is_some());
         if settings.zab.failure_detection_ms == 0 {
             election.expect_slow_links();
         }
@@ -132,6 +138,8 @@ impl Peer {
             last_appended: last,
             unlogged: UnloggedBytes::default(),
             db_owner: DatabaseOwner::Idle(Box::new(database)),
+            doubted,
+            is_snapshotting: false,
             current_epoch,
             accepted_epoch,
             seen: seen.unwrap_or_else(|| active.clone()),
@@ -272,6 +280,7 @@ impl Peer {
                     );
                     self.current_epoch = *value;
                     self.discovered = true;
+                    self.election.set_in_doubt(false);
                 }
                 EpochFile::Accepted => {
                     debug_assert!(*value >= self.accepted_epoch, "an epoch never falls");
@@ -279,6 +288,7 @@ impl Peer {
                 }
             },
             DiskDone::SnapshotDone { zxid, ok } => {
+                self.is_snapshotting = false;
                 let input = crate::core::io::Input::SnapshotDone { zxid: *zxid, ok: *ok };
                 return self.handle_client_input(input, out);
             }

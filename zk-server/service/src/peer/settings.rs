@@ -33,6 +33,8 @@ pub struct PeerSettings {
 pub struct PeerStart {
     /// snapshot and log, replayed to the end
     pub database: Database,
+    /// the content of files that are in doubt; `database` is empty then
+    pub doubted: Option<Box<Database>>,
     /// `currentEpoch`: of the leader whose history this is
     pub current_epoch: Epoch,
     /// `acceptedEpoch`: the newest that this server has promised itself to

@@ -28,7 +28,8 @@ pub(super) fn all_damaged_error(
         ),
         None => format!(
             "No other snapshot can be read, and the logs in {} do not go back to the first transaction. \
-             Restore a snapshot from a copy, or, {REFILL}",
+             Restore a snapshot from a copy, or, {REFILL}. If no server has one, move these folders away on all, and \
+             restore a backup with zkBackup.sh",
             log_dir.display()
         ),
     };

@@ -85,8 +85,9 @@ pub enum StoreError {
     /// Java only warns. Cutting the log would give up sound transactions, and bring nothing back.
     #[error(
         "{dir}: the digest of the transaction 0x{:x} shows that its epoch began with other znodes than these files give. An \
-         earlier log or snapshot is incomplete or missing, or that epoch's leader had other znodes. Restore the missing file from a \
-         copy, or, {REFILL}. Otherwise docs/reference/messages.md says how to continue with the most complete files",
+         earlier log or snapshot may be incomplete or missing. Apache's server also writes such digests if it runs without a \
+         locale, and a path is not ASCII. Restore a missing file from a copy. If no other server has more, start once with \
+         digest.enabled=false in zoo.cfg",
         since.0
     )]
     OtherTree { dir: PathBuf, since: Zxid },
@@ -117,7 +118,9 @@ pub enum StoreError {
     OldAcceptedEpoch { dir: PathBuf, current: Epoch, accepted: Epoch },
 
     #[error(
-        "{path} holds {text:?}, which can't be an epoch of this ensemble: write the number that the same file has on the other servers into it, or, {REFILL}"
+        "{path} holds {text:?}, which can't be an epoch of this ensemble: write the number that the same file has on the other servers into it, or, {REFILL}. \
+         If no member has a number there, each takes the epoch of its last transaction after: rm {}",
+        shell_word(&path.to_string_lossy())
     )]
     BadEpoch { path: PathBuf, text: String },
 }
@@ -126,6 +129,7 @@ pub enum StoreError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mismatch {
     MissingLogs,
+    RolledBack,
     NoSnapshots,
     OlderSnapshots,
     OtherServer,
@@ -145,7 +149,7 @@ impl Mismatch {
         let snapshots = snap_dir.display();
         let pairing = snap_dir.join(PAIRING);
         let accept = format!(
-            "A server without an ensemble starts with the data that is left after: rm {}",
+            "If no other server has more, stop this one. It starts with the data that is left after: rm {}",
             shell_word(&pairing.to_string_lossy())
         );
 
@@ -155,12 +159,17 @@ impl Mismatch {
                 "Transactions that this server has logged are missing in {logs}: mount the disk that has them, or correct \
                  dataLogDir. {lost}. {accept}"
             ),
+            Self::RolledBack => format!(
+                "The logs in {logs} end before transactions that this server has logged: files were removed, chopped or replaced \
+                 by older ones. If that was a mistake, bring them back. {accept}"
+            ),
             Self::OlderSnapshots => format!(
                 "{snapshots} is older than the logs in {logs}: mount the right disk, or correct dataDir. {lost}. {accept}"
             ),
             Self::NoSnapshots => format!(
                 "No snapshot found in {snapshots}, but {logs} shows that this server had data: mount the disk that has the \
-                 snapshots, or correct dataDir. {lost}. A server without an ensemble needs its backup"
+                 snapshots, or correct dataDir. {lost}. If no other server has the znodes, move both \
+                 folders away too, and restore a backup with zkBackup.sh or begin without znodes"
             ),
             Self::OtherServer => format!(
                 "The logs in {logs} do not belong to the snapshots in {snapshots}: mount this server's own disks, or correct \

@@ -96,6 +96,16 @@ pub struct StoreStats {
     pub current_log_bytes: u64,
 }
 
+/// The state of a member's doubt about its files (`election/machine/doubt.rs`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Doubt {
+    Absent,
+    /// The files keep their sign of a loss, so that another start finds it again.
+    Open,
+    /// The files have become the history of a new epoch. Their digests may differ until the next snapshot.
+    Settled,
+}
+
 #[derive(Debug)]
 pub struct Store {
     disk: Arc<dyn Disk>,
@@ -108,6 +118,7 @@ pub struct Store {
     stats: StoreStats,
     /// The files are damaged, and stay as they are until there is something to take their place.
     damaged: bool,
+    doubt: Doubt,
     pairing: Pairing,
     /// `pairing` does not know the newest log.
     is_pairing_stale: bool,
@@ -149,6 +160,7 @@ impl Store {
             stats: StoreStats::default(),
             trail: Trail::default(),
             damaged: false,
+            doubt: Doubt::Absent,
         })
     }
 
@@ -159,7 +171,10 @@ impl Store {
             self.disk.sync_dir(dir).map_err(StoreError::io("sync", dir))?;
         }
 
-        self.pairing.check_files()?;
+        let is_in_doubt = self.is_in_doubt();
+        let allow_doubt =
+            |error: StoreError| if is_in_doubt && error.is_doubt() { Ok(()) } else { Err(error) };
+        self.pairing.check_files().or_else(allow_doubt)?;
         let recovery = Recovery {
             disk: &*self.disk,
             log_dir: &self.log_dir,
@@ -169,12 +184,13 @@ impl Store {
                 db_autocreate: self.config.db_autocreate,
                 trust_empty_snapshot: self.config.trust_empty_snapshot,
                 force_sync: self.config.force_sync,
+                allows_other_tree: self.doubt != Doubt::Absent,
             },
             found: Recovered::default(),
         };
 
         let recovered = recovery.run(replay)?;
-        self.pairing.check_end(recovered.zxid)?;
+        self.pairing.check_end(recovered.zxid).or_else(allow_doubt)?;
         self.trail = recovered.trail.clone();
         self.damaged = false;
         self.log = new_log(&self.disk, &self.log_dir, &self.config, Some(recovered.zxid));
@@ -187,6 +203,9 @@ impl Store {
 
     /// Records in both folders how far the files reach. All that was appended is synced.
     pub fn update_pairing(&mut self) {
+        if self.is_in_doubt() {
+            return;
+        }
         // The folders may be a restored backup by now, which does not reach that far.
         if self.log.is_detached() || (self.is_idle && !self.is_pairing_stale) {
             return;
@@ -340,6 +359,37 @@ impl Store {
         Ok(self.damaged)
     }
 
+    /// Calls `read`, whose recovery passes over a doubt. The files still wait for a refill afterwards.
+    pub(super) fn read_in_doubt<T>(
+        &mut self,
+        read: impl FnOnce(&mut Self) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        self.doubt = Doubt::Open;
+        let content = read(self).inspect_err(|_| self.doubt = Doubt::Absent)?;
+        self.damaged = true;
+        Ok(content)
+    }
+
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.doubt == Doubt::Open
+    }
+
+    pub(super) fn use_doubted_files(&mut self) {
+        debug_assert!(self.is_in_doubt(), "only files in doubt were read");
+        self.damaged = false;
+    }
+
+    /// Ends a doubt, because the files have the whole history of a new epoch.
+    pub(super) fn settle_doubt(&mut self) -> Result<(), StoreError> {
+        if self.is_in_doubt() {
+            self.pairing.lower()?;
+            self.doubt = Doubt::Settled;
+            self.is_idle = false;
+            self.update_pairing();
+        }
+        Ok(())
+    }
+
     pub(super) fn is_damaged(&self) -> bool {
         self.damaged
     }
@@ -381,6 +431,7 @@ impl Store {
             self.pairing.lower()?;
             refill::finish(&*self.disk, &self.log_dir, &path)?;
             self.damaged = false;
+            self.doubt = Doubt::Absent;
         } else if self.may_have_other_history(image)? {
             // All present files are set aside.
             self.pairing.lower()?;

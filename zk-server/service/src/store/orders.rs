@@ -52,6 +52,10 @@ pub enum DiskOrder {
     Roll,
     /// Write a snapshot in the background; answered by `SnapshotDone`.
     Snapshot(Image),
+    /// As `Snapshot`, when serving begins. It has about `bytes`, and is left out if room is short or files were removed.
+    FirstSnapshot { image: Image, bytes: u64 },
+    /// Continue the files that are in doubt, instead of waiting for a refill. Has no answer.
+    UseDoubtedFiles,
     /// Write a copy of the znodes that the next `SaveSnapshot` or `Truncate` takes away. Has no answer.
     SetAside { ours: Image, replacement: Replacement },
     /// The files hold this state from here on, synced, and nothing later than it: what log and
@@ -68,6 +72,15 @@ pub enum DiskOrder {
     Reload,
     /// The transactions after `after` that are synced, at most about `bytes` of them; answered by `LogRead`.
     ReadLog { link: LinkId, after: Zxid, bytes: u64 },
+}
+
+impl DiskOrder {
+    /// Returns the order with which serving begins, if there are transactions after the last snapshot. Operators' jobs that keep
+    /// only the newest files rely on that snapshot (Java: `ZooKeeperServer.loadData`).
+    pub fn first_snapshot(database: &mut Database) -> Option<Self> {
+        let image = database.take_unsaved_image()?;
+        Some(Self::FirstSnapshot { image, bytes: database.tree().snapshot_size() })
+    }
 }
 
 /// Answers to [`DiskOrder`]s, in their order but for `SnapshotDone` and `LogRead`.
@@ -229,6 +242,10 @@ pub trait JobRunner {
     fn synced(&mut self, sync: &Synced, records: u64, slow: bool);
     /// Znodes that are about to be replaced have a copy.
     fn set_aside(&mut self, _dropped: &Dropped) {}
+    /// Whether a snapshot of this size leaves the disk enough room for all writes.
+    fn has_spare_room(&self, _bytes: u64) -> bool {
+        true
+    }
     /// The disk is full. Returns when it makes sense to write again; false when the process is to end.
     fn wait_for_free_space(&mut self, _full: &StoreError) -> bool {
         false
@@ -275,6 +292,8 @@ pub struct Loaded {
     pub found: Recovered,
     /// Why a member begins without its data; the database is empty and not to be trusted then.
     pub damage: Option<StoreError>,
+    /// The content of the files, if `damage` is only a doubt.
+    pub doubted: Option<Box<Database>>,
 }
 
 impl Worker {
@@ -293,7 +312,7 @@ impl Worker {
         mut store: Store,
         settings: DatabaseSettings,
     ) -> Result<(Self, Loaded), StoreError> {
-        let loaded = match load(&mut store, settings) {
+        let loaded = match load_despite_doubt(&mut store, settings) {
             Ok(loaded) => loaded,
             Err(error) if store.wait_for_refill(&error)? => {
                 if mutants::is_active(Mutant::VoteWhenDamaged) {
@@ -303,6 +322,15 @@ impl Worker {
             }
             Err(error) => return Err(error),
         };
+        Self::from_store(store, settings, loaded)
+    }
+
+    /// Opens the files of a member without which the others have no quorum. Damage ends its start, but a doubt does not.
+    pub fn open_needed_member(
+        mut store: Store,
+        settings: DatabaseSettings,
+    ) -> Result<(Self, Loaded), StoreError> {
+        let loaded = load_despite_doubt(&mut store, settings)?;
         Self::from_store(store, settings, loaded)
     }
 
@@ -328,7 +356,9 @@ impl Worker {
     pub fn load_epochs(&mut self, last: Zxid) -> Result<Epochs, StoreError> {
         let disk = &**self.store.disk();
         let dir = self.store.snap_dir();
-        let epochs = if self.store.is_damaged() {
+        let epochs = if self.store.is_in_doubt() {
+            epochs::load(disk, dir, self.store.last_zxid().unwrap_or(last))?
+        } else if self.store.is_damaged() {
             refill::read_epochs(disk, dir)?
         } else {
             epochs::load(disk, dir, last)?
@@ -361,7 +391,8 @@ impl Worker {
     /// Restores the folders and their pairing from memory, between two calls of [`Self::execute_orders`].
     pub fn prepare_scrub(&mut self) -> Result<scrub::Prepared, StoreError> {
         debug_assert!(self.pending.is_none(), "the trail has only synced transactions");
-        let Some(trail) = self.store.trail().cloned() else {
+        // A new pairing would erase the sign of a loss.
+        let (Some(trail), false) = (self.store.trail().cloned(), self.store.is_in_doubt()) else {
             return Ok(scrub::Prepared::default());
         };
         let device = self.synced.folders().device();
@@ -419,6 +450,18 @@ impl Worker {
                 let snapshots = self.store.snapshots().clone();
                 runner.start(Job::Snapshot { snapshots, image });
             }
+            DiskOrder::FirstSnapshot { image, bytes } => {
+                self.sync(runner, done)?;
+                let job = Job::Snapshot { snapshots: self.store.snapshots().clone(), image };
+                // An operator who has removed or replaced the files must not get the znodes back with the next election.
+                let has_files = matches!(self.store.has_lost_files(), Ok(false));
+                if has_files && runner.has_spare_room(bytes) {
+                    runner.start(job);
+                } else {
+                    done.push(job.failure_result());
+                }
+            }
+            DiskOrder::UseDoubtedFiles => self.store.use_doubted_files(),
             DiskOrder::SetAside { .. } if mutants::is_active(Mutant::ReplaceWithoutCopy) => {}
             // Premise: the next order takes away only znodes that clients have changed, or that were never committed. No
             // server can know that, so a copy of them is synced first.
@@ -451,6 +494,7 @@ impl Worker {
                 retry_while_disk_full(runner, || self.store_epoch(which, value))?;
                 if which == EpochFile::Current {
                     self.claimed = value;
+                    retry_while_disk_full(runner, || self.store.settle_doubt())?;
                 }
                 match (&mut self.epochs, which) {
                     (Some(epochs), EpochFile::Current) => epochs.current = value,
@@ -582,7 +626,21 @@ fn load(store: &mut Store, settings: DatabaseSettings) -> Result<Loaded, StoreEr
     if found.zxid.0 < 0 {
         database.mark_untrusted();
     }
-    Ok(Loaded { database, found, damage: None })
+    Ok(Loaded { database, found, damage: None, doubted: None })
+}
+
+/// Loads a member's files. If they are in doubt, the member begins without data, and gets their content separately.
+fn load_despite_doubt(store: &mut Store, settings: DatabaseSettings) -> Result<Loaded, StoreError> {
+    let doubt = match load(store, settings) {
+        Err(error) if error.is_doubt() && store.wait_for_refill(&error)? => error,
+        result => return result,
+    };
+
+    let Loaded { database, found, .. } = store.read_in_doubt(|store| load(store, settings))?;
+    let mut loaded = empty_state(settings, doubt);
+    loaded.found.notes = found.notes;
+    loaded.doubted = Some(Box::new(database));
+    Ok(loaded)
 }
 
 /// Initial state of a server that needs all data from others.
@@ -593,5 +651,6 @@ fn empty_state(settings: DatabaseSettings, damage: StoreError) -> Loaded {
         database,
         found: Recovered { zxid: Zxid(-1), ..Recovered::default() },
         damage: Some(damage),
+        doubted: None,
     }
 }

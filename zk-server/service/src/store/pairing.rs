@@ -8,6 +8,7 @@
 //!   older copy of the newest log is not noticed if it misses only the last hour before a crash.
 //! - A member whose logs are missing is refilled like a damaged one. Only the bounds show the loss, so they fall after the
 //!   leader's snapshot is whole. The file keeps the id of the missing disk, so that disk counts as an older copy if it returns.
+//! - Logs that end early between two equal files may be an operator's rollback. A member is then only in doubt.
 //! - Rejected: refilling a member that finds logs with a foreign id. It would rename another member's logs.
 
 use std::io;
@@ -161,37 +162,44 @@ impl Pairing {
             return self.refuse_if(true, Mismatch::MissingLogs);
         }
 
-        // An operator has removed snapshots, or has restored older files.
         if snapshot < file.snapshot {
             // A replacement sets all snapshots aside too, but it has already changed the id.
             if has_unfinished(REPLACING) {
                 self.id = file.id;
+                return Ok(());
             }
-            return Ok(());
+
+            // An operator has removed snapshots. After a reset or a repair, the logs need not reach their former end.
+            let is_given_up =
+                snapshot == Zxid::NONE || is_set_aside(&snapshots, SNAPSHOT, file.snapshot);
+            if is_given_up {
+                return Ok(());
+            }
+        } else {
+            self.id = file.id;
+            self.refuse_if(
+                of_logs.is_some_and(|other| other.snapshot > snapshot),
+                Mismatch::OlderSnapshots,
+            )?;
         }
 
-        self.id = file.id;
-        self.refuse_if(
-            of_logs.is_some_and(|other| other.snapshot > snapshot),
-            Mismatch::OlderSnapshots,
-        )?;
-
         // A repair has set the end of the log aside, or the log is being cut.
-        let is_cut = |entry: &DirEntry| {
-            entry.name.strip_prefix(DAMAGED).and_then(|name| names::zxid_of(name, LOG))
-                == Some(file.log)
-        };
-        if of_logs.is_some() && (file.log == Zxid::ZERO || logs.iter().any(is_cut)) {
+        if of_logs.is_some() && (file.log == Zxid::ZERO || is_set_aside(&logs, LOG, file.log)) {
             return Ok(());
         }
 
         self.required_end = file.end;
-        self.refuse_if(log < file.log, Mismatch::MissingLogs)
+        self.refuse_if(log < file.log, self.explain_early_end())
     }
 
     /// Checks the last transaction that the recovery has found.
     pub(super) fn check_end(&self, end: Zxid) -> Result<(), StoreError> {
-        self.refuse_if(end < self.required_end, Mismatch::MissingLogs)
+        self.refuse_if(end < self.required_end, self.explain_early_end())
+    }
+
+    /// Equal files show that both disks are the right ones, and that neither is an older copy.
+    fn explain_early_end(&self) -> Mismatch {
+        if self.files[0] == self.files[1] { Mismatch::RolledBack } else { Mismatch::MissingLogs }
     }
 
     /// Remembers the id of the missing log disk, so that the disk is not taken for another server's if it returns.
@@ -295,4 +303,10 @@ pub(super) fn records_more(disk: &dyn Disk, dir: &Path, end: Zxid) -> Result<boo
 fn newest(entries: &[DirEntry], prefix: &str) -> Zxid {
     let zxids = entries.iter().filter_map(|entry| names::zxid_of(&entry.name, prefix));
     zxids.max().unwrap_or(Zxid::NONE)
+}
+
+/// Whether the file of this kind and zxid was set aside as damaged.
+fn is_set_aside(entries: &[DirEntry], prefix: &str, zxid: Zxid) -> bool {
+    let mut damaged = entries.iter().filter_map(|entry| entry.name.strip_prefix(DAMAGED));
+    damaged.any(|name| names::zxid_of(name, prefix) == Some(zxid))
 }

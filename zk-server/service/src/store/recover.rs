@@ -80,6 +80,8 @@ pub(super) struct Rules {
     pub(super) db_autocreate: bool,
     pub(super) trust_empty_snapshot: bool,
     pub(super) force_sync: bool,
+    /// the member knows that the digests differ
+    pub(super) allows_other_tree: bool,
 }
 
 pub(super) struct Recovery<'a> {
@@ -332,8 +334,9 @@ impl Recovery<'_> {
             self.found.trail.push(entry.zxid(), entry.bytes);
         }
 
-        // As a leader, this member would give its incomplete tree to all others.
-        if let Some(since) = replay.differs_since() {
+        // As a leader, this member would give its incomplete tree to all others. Logs alone get a snapshot next, which would hide that.
+        let is_allowed = self.rules.allows_other_tree && self.found.snapshot.is_some();
+        if let (Some(since), false) = (replay.differs_since(), is_allowed) {
             return Err(StoreError::OtherTree { dir: self.log_dir.to_owned(), since });
         }
 

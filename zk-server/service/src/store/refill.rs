@@ -30,9 +30,20 @@ impl StoreError {
         )
     }
 
-    /// Whether the disk of `dataLogDir` is absent, empty or an older copy.
+    /// Whether the files are readable, and show a sign of a loss that sound files can have too.
+    pub(super) fn is_doubt(&self) -> bool {
+        matches!(
+            self,
+            Self::OtherTree { .. } | Self::Unpaired { mismatch: Mismatch::RolledBack, .. }
+        )
+    }
+
+    /// Whether the logs in `dataLogDir` are absent, or end too early.
     pub(super) fn is_missing_logs(&self) -> bool {
-        matches!(self, Self::Unpaired { mismatch: Mismatch::MissingLogs, .. })
+        matches!(
+            self,
+            Self::Unpaired { mismatch: Mismatch::MissingLogs | Mismatch::RolledBack, .. }
+        )
     }
 }
 

@@ -72,6 +72,17 @@ impl DiskSpace {
         !matches!(space, Some(Ok(space)) if space.free_bytes < last)
     }
 
+    /// Whether the disk of the snapshots would not count as full with `bytes` more on it.
+    pub(super) fn has_spare_room(&self, bytes: u64) -> bool {
+        let Some(Ok(volume)) = self.folders.last().map(|folder| Volume::read(folder)) else {
+            return true;
+        };
+        let left = volume.free_bytes.checked_sub(bytes);
+        left.is_some_and(|free_bytes| {
+            Volume { free_bytes, ..volume }.shortage(self.min_free).is_none()
+        })
+    }
+
     /// Looks at the disks. Gives what has changed.
     pub(super) fn check_disks(&self) -> Option<Change> {
         let spaces =

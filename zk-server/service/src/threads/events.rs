@@ -116,6 +116,13 @@ fn report_peer(event: &PeerEvent, ensemble: Option<&Ensemble>) {
                 names.join(", ")
             );
         }
+        PeerEvent::VotesInDoubt { leader, zxid } => tracing::warn!(
+            target: proto_runtime::logging::STARTUP,
+            "All voters answer, and too few are free of doubt for a quorum. So this server votes with its files, which end at \
+             0x{:x}. The longest history is that of {}. Unless you have rolled the ensemble back, check that no znode is missing",
+            zxid.0,
+            name(*leader)
+        ),
         PeerEvent::Leading { took_us } => {
             tracing::info!("LEADING - LEADER ELECTION TOOK - {} MS", ms(took_us));
         }

@@ -529,6 +529,16 @@ impl JobRunner for Reports {
         }
     }
 
+    fn has_spare_room(&self, bytes: u64) -> bool {
+        let has_room = self.jobs.space.has_spare_room(bytes);
+        if !has_room {
+            tracing::info!(
+                "Serving begins without a new snapshot, because the disk has too little room"
+            );
+        }
+        has_room
+    }
+
     fn syncing(&mut self) {
         self.queue.waiting.begin();
     }

@@ -1,6 +1,7 @@
 //! Start of a member of an ensemble (Java: `QuorumPeerMain.runFromConfig`, `QuorumPeer.start`).
 
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use proto_runtime::logging::STARTUP;
@@ -21,7 +22,7 @@ use crate::net::election::{ElectionNet, ElectionNetSettings, FromServer};
 use crate::net::peer_tls::PeerTls;
 use crate::net::quorum::{QuorumNet, QuorumNetSettings};
 use crate::net::voter::Voter;
-use crate::peer::{Peer, PeerInput, PeerSettings, PeerStart};
+use crate::peer::{Peer, PeerInput, PeerSettings, PeerStart, ZabState};
 use crate::quorum::View;
 use crate::store::{Loaded, Worker};
 use crate::zab;
@@ -41,8 +42,9 @@ pub(super) async fn build_core(
     };
 
     tracing::info!(target: STARTUP, "Starting quorum peer, myid={me}");
-    let epochs =
-        worker.load_epochs(loaded.found.zxid).map_err(|error| prepare::store_error(&error))?;
+    let epochs = worker
+        .load_epochs(loaded.found.zxid)
+        .map_err(|error| prepare::refuse_data(config, prepare::store_error(&error)))?;
     for note in &epochs.notes {
         tracing::warn!(target: STARTUP, "{note}");
     }
@@ -54,9 +56,11 @@ pub(super) async fn build_core(
         loaded.found.zxid.0
     );
 
+    let has_vote = loaded.found.zxid.0 >= 0;
     let active = View::new(config.members.quorum.clone());
     let start = PeerStart {
         database: loaded.database,
+        doubted: loaded.doubted,
         current_epoch: epochs.current,
         accepted_epoch: epochs.accepted,
         active: active.clone(),
@@ -123,7 +127,23 @@ pub(super) async fn build_core(
     });
     let _ = tokio::time::timeout(QUORUM_PORT_WAIT, quorum_port).await;
     tokio::spawn(quorum_report::run(Arc::downgrade(&core), clock));
+    if !has_vote {
+        tokio::spawn(clear_refusal_when_serving(Arc::downgrade(&core), config.data_dir.clone()));
+    }
     Ok(core)
+}
+
+/// Removes the doctor's note about this member's files, once the member serves.
+async fn clear_refusal_when_serving(core: Weak<Core>, data_dir: PathBuf) {
+    const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+    while let Some(status) = core.upgrade().and_then(|core| core.peer_status()) {
+        if status.zab == ZabState::Broadcast {
+            tokio::task::spawn_blocking(move || proto_status::refused_data::clear(&data_dir));
+            return;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Fresh voters wait this long for a missing one before they form a new quorum, because it may have data.

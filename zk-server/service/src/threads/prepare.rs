@@ -11,6 +11,7 @@ use proto_runtime::logging::STARTUP;
 use proto_runtime::process::folders::is_tmpfs;
 use proto_runtime::process::runner::{Runner, Service};
 use proto_status::check::{Problem, ProblemKind, Scope};
+use proto_status::refused_data;
 
 use crate::auth::Providers;
 use crate::auth::sasl::SaslLogins;
@@ -44,29 +45,32 @@ pub(super) struct RestoredState {
 /// Reads snapshot and log.
 pub(super) fn load_database(config: &Config) -> Result<RestoredState, StartError> {
     let begun = Instant::now();
-    let store =
-        Store::open(Arc::new(RealDisk), store_config(config)).map_err(|e| folder_error(&e))?;
+    let store = Store::open(Arc::new(RealDisk), store_config(config))
+        .map_err(|e| refuse_data(config, folder_error(&e)))?;
 
     // Before the log is read: what another server is writing looks like a torn end.
     let folders =
         FolderLock::acquire(&store_config(config)).map_err(|error| store_error(&error))?;
-    let others = quorum_without_self(config);
-    let open = if others.is_empty() { Worker::open } else { Worker::open_member };
-    let (worker, loaded) =
-        open(store, database_settings(config)).map_err(|error| store_error(&error))?;
+    refused_data::clear(&config.data_dir);
 
-    if let Some(damage) = &loaded.damage {
-        tracing::error!(
-            target: STARTUP,
-            "{damage}. Nothing has to be done if a quorum runs without this server: it waits until the servers \
-             {} have a leader, which gives it a snapshot. Until then it has no vote and serves no client",
-            others.join(", ")
-        );
-    }
+    let others = quorum_without_self(config);
+    let voters = View::new(config.members.quorum.clone()).voters().len();
+    let open = if !others.is_empty() {
+        Worker::open_member
+    } else if config.members.distributed && voters > 1 {
+        Worker::open_needed_member
+    } else {
+        Worker::open
+    };
+    let (worker, loaded) = open(store, database_settings(config))
+        .map_err(|error| refuse_data(config, store_error(&error)))?;
 
     let found = &loaded.found;
     if found.zxid.0 < 0 && !config.members.distributed {
-        return Err(empty_data_dir_error(config));
+        return Err(refuse_data(config, empty_data_dir_error(config)));
+    }
+    if found.zxid.0 < 0 {
+        report_missing_vote(config, &loaded, &others);
     }
 
     for note in &found.notes {
@@ -89,6 +93,40 @@ pub(super) fn load_database(config: &Config) -> Result<RestoredState, StartError
         found.replayed
     );
     Ok(RestoredState { worker, loaded, folders, startup })
+}
+
+/// Leaves the reason of a failed start for the doctor.
+pub(super) fn refuse_data(config: &Config, error: StartError) -> StartError {
+    refused_data::write(&config.data_dir, &error.message);
+    error
+}
+
+/// Tells the log and the doctor why a member begins without a vote. The servers `others` can refill it.
+fn report_missing_vote(config: &Config, loaded: &Loaded, others: &[String]) {
+    let message = match &loaded.damage {
+        Some(doubt) if loaded.doubted.is_some() => format!(
+            "This server's files are in doubt. Start all other members, and nothing else has to be done: it waits until they have a \
+             leader, which gives it a snapshot, or until all answer and compare their files. Until then it has no vote and serves no \
+             client. The reason: {doubt}"
+        ),
+        Some(damage) => format!(
+            "{damage}. Nothing has to be done if a quorum runs without this server: it waits until the servers \
+             {} have a leader, which gives it a snapshot. Until then it has no vote and serves no client",
+            others.join(", ")
+        ),
+        None => format!(
+            "dataDir is empty and db.autocreate is false, so this server has no vote until a leader gives it a snapshot. If no \
+             member has ever had data, restart each one after: touch {}",
+            proto::escape::shell_word(&config.data_dir.join("initialize").to_string_lossy())
+        ),
+    };
+
+    if loaded.damage.is_some() && loaded.doubted.is_none() {
+        tracing::error!(target: STARTUP, "{message}");
+    } else {
+        tracing::warn!(target: STARTUP, "{message}");
+    }
+    refused_data::write(&config.data_dir, &message);
 }
 
 /// The voters that can elect a leader without this server, if they are enough for it.

@@ -178,7 +178,8 @@ impl Reachability<'_> {
     fn no_leader_text(&self, reachable: &BTreeSet<ServerId>, seconds: u64) -> String {
         format!(
             "No leader for {seconds} s, clients wait, although {}: see the lines before this one and the \
-             logs of those servers; their server lines must name the same servers, and each must reach \
+             logs of those servers. A server that cannot use its files has no vote, and zkDoctor.sh on its machine says \
+             why. Otherwise their server lines must name the same servers, and each must reach \
              the first port of the others' lines",
             self.reachable_text(reachable)
         )

@@ -35,6 +35,7 @@ use crate::net::turns::Turns;
 use crate::net::voter::{self, Voter};
 use crate::net::{ClientPortBound, Net, NetCounters, WrongPort, listener, snapshot_rate_limit};
 use crate::store::FolderLock;
+use crate::store::orders::DiskOrder;
 
 pub use super::kerberos::check_keytabs;
 pub use super::prepare::{StartError, folder_warnings};
@@ -78,7 +79,8 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
     let descriptors = Arc::new(Descriptors::new(open_files.soft, KEPT_DESCRIPTORS));
 
     check_keytabs(&config).map_err(unexpected_error)?;
-    let RestoredState { mut worker, loaded, folders, startup } = prepare::load_database(&config)?;
+    let RestoredState { mut worker, mut loaded, folders, startup } =
+        prepare::load_database(&config)?;
     let secure = Secure::new(&config).map_err(unexpected_error)?;
     if let Some(secure) = &secure {
         for warning in secure.certificate_warnings(&config) {
@@ -116,6 +118,9 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
         if let Some(voter) = &voter {
             settings.session_key =
                 voter.lone_session_key(&loaded.database).map_err(unexpected_error)?;
+        }
+        if let Some(order) = DiskOrder::first_snapshot(&mut loaded.database) {
+            queue.push_disk_order(order);
         }
         let server = Server::new(settings, loaded.database, clock.now());
         Arc::new(Core::new(server, clock, queue.clone()))

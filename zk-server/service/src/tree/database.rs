@@ -40,8 +40,10 @@ pub struct Database {
     /// a snapshot is being read into it
     loading: bool,
     committed: CommittedLog,
-    /// transactions, and their bytes, since the last snapshot
+    /// transactions, and their bytes, since the last snapshot that was read or has rolled the log
     since_snapshot: (u64, u64),
+    /// a transaction was applied after the last snapshot of any kind
+    is_ahead_of_snapshot: bool,
 }
 
 const CONFIG: &str = "/zookeeper/config";
@@ -86,6 +88,7 @@ impl Database {
             digests: VecDeque::new(),
             committed: CommittedLog::default(),
             since_snapshot: (0, 0),
+            is_ahead_of_snapshot: false,
         }
     }
 
@@ -186,6 +189,7 @@ impl Database {
         self.last_zxid = self.last_zxid.max(header.zxid);
         let (count, bytes) = self.since_snapshot;
         self.since_snapshot = (count + 1, bytes + record.len() as u64);
+        self.is_ahead_of_snapshot = true;
         self.note_digest(header.zxid);
 
         if self.expected.is_some() {
@@ -314,6 +318,12 @@ impl Database {
     /// Prepares the state for a snapshot.
     pub fn reset_snapshot_counters(&mut self) {
         self.since_snapshot = (0, 0);
+        self.is_ahead_of_snapshot = false;
+    }
+
+    /// Returns the state for a snapshot, unless the last one has it. The counters continue, because they also roll the log.
+    pub fn take_unsaved_image(&mut self) -> Option<Image> {
+        std::mem::take(&mut self.is_ahead_of_snapshot).then(|| self.image())
     }
 
     /// The last committed transactions, for learners that lack only those.

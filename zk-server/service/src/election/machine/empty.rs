@@ -94,10 +94,11 @@ impl Election {
         self.count_votes(now, out);
     }
 
-    /// Returns the other voters that have no ballot in this round.
+    /// Returns the other voters that have no ballot in this round, or abstain because of a doubt.
     fn unheard_voters(&self) -> Vec<ServerId> {
         let is_heard = |id: &ServerId| {
-            self.looking.as_ref().is_some_and(|looking| looking.received.contains_key(id))
+            let ballot = self.looking.as_ref().and_then(|looking| looking.received.get(id));
+            ballot.is_some_and(|ballot| !ballot.vote.is_in_doubt())
         };
         self.voters().into_iter().filter(|id| *id != self.me && !is_heard(id)).collect()
     }

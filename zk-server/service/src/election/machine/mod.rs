@@ -1,6 +1,7 @@
 //! One server's part in the elections (Java: `FastLeaderElection.lookForLeader` and `WorkerReceiver`). The parent module
 //! explains the rules.
 
+mod doubt;
 mod empty;
 mod views;
 
@@ -41,6 +42,7 @@ pub struct Election {
     looking: Option<Looking>,
     /// it could lead: its quorum port can be had
     can_lead: bool,
+    is_in_doubt: bool,
     out_of_reach: BTreeSet<ServerId>,
     /// servers that have sent anything since this server started
     senders: BTreeSet<ServerId>,
@@ -84,6 +86,7 @@ impl Election {
             state: PeerState::Looking,
             looking: None,
             can_lead: true,
+            is_in_doubt: false,
             out_of_reach: BTreeSet::new(),
             senders: BTreeSet::new(),
             leaders: BTreeSet::new(),
@@ -145,6 +148,8 @@ impl Election {
         let own = self.own_vote(basis);
         self.vote = own;
         let interval_us = self.settings.min_interval_ms * 1000;
+        // A member in doubt never gives way, because it may vote only for the longest history.
+        let insist_us = if own.is_in_doubt() { u64::MAX } else { self.passed_over.insist_us() };
         self.looking = Some(Looking {
             own,
             basis,
@@ -153,7 +158,7 @@ impl Election {
             interval_us,
             send_at: now.mono_us + interval_us,
             decide_at: None,
-            yield_at: now.mono_us + self.passed_over.insist_us(),
+            yield_at: now.mono_us.saturating_add(insist_us),
             yields: 0,
             empty_wait: EmptyWait::Idle,
         });
@@ -405,6 +410,9 @@ impl Election {
         let Some(looking) = &mut self.looking else {
             return;
         };
+        if looking.own.is_in_doubt() {
+            return self.on_vote_in_doubt(from, ballot.vote, now, out);
+        }
 
         let Vote { zxid, round, .. } = ballot.vote;
         if !looking.basis.has_vote() || zxid == Zxid::NONE || round < self.round {
@@ -516,7 +524,7 @@ impl Election {
         let leader = like.vote.leader;
         let ids = supporters(ballots, like);
         if leader == self.me {
-            let has_vote = |looking: &Looking| looking.basis.has_vote();
+            let has_vote = |looking: &Looking| looking.basis.has_vote() && !self.vote.is_in_doubt();
             let can_lead = self.can_lead && self.looking.as_ref().is_some_and(has_vote);
             return can_lead && like.vote.round == self.round && self.is_quorum(&ids);
         }
@@ -629,6 +637,9 @@ impl Election {
         // in a configuration that was proposed to them alone.
         let other = self.view.voters().iter().find(|&&id| id != self.me);
         match other {
+            _ if self.is_in_doubt && self.is_voter(self.me) => {
+                Vote::in_doubt(self.me, basis, round)
+            }
             Some(&other) if !self.is_candidate() => Vote::abstention(other, round),
             _ => Vote { leader: self.me, zxid: basis.zxid, round, peer_epoch: basis.epoch },
         }

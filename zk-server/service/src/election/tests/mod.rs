@@ -1,5 +1,6 @@
 //! Tests that span several files of `election`.
 
+mod doubt;
 mod empty;
 mod links;
 mod scenarios;

@@ -46,6 +46,7 @@ impl Alone {
         };
         change(&mut settings);
         let start = PeerStart {
+            doubted: None,
             database: Database::new(EphemeralTypes::default(), true),
             current_epoch: Epoch(0),
             accepted_epoch: Epoch(0),

@@ -176,6 +176,8 @@ fn moved_and_restored_files_start() {
     store.close().unwrap();
     fs::remove_file(data.join("snapshot.5")).unwrap();
     fs::remove_file(logs.join("log.4")).unwrap();
+    machine.assert_refused(Mismatch::RolledBack);
+    fs::remove_file(data.join("pairing")).unwrap();
     assert_eq!(machine.start().unwrap(), 3);
     // The line dataLogDir is removed, first without moving the logs.
     machine.logs = machine.data.clone();

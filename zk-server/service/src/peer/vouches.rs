@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::quorum::{Notification, PeerState};
 
 use crate::core::io::FromQuorum;
+use crate::extensions::doubt;
 use crate::extensions::report::NON_MEMBER;
 use crate::extensions::vouch::{self, ANSWER, Answer, QUESTION};
 use crate::ids::{Epoch, ServerId};
@@ -126,7 +127,8 @@ impl Peer {
         };
         let has_no_other_leader =
             vote.state == PeerState::Looking || Some(ServerId(vote.leader)) == self.leader_id();
-        if is_reply && has_no_other_leader && Epoch(vote.peer_epoch) <= self.current_epoch {
+        let epoch = doubt::read(Epoch(vote.peer_epoch)).unwrap_or(Epoch(vote.peer_epoch));
+        if is_reply && has_no_other_leader && epoch <= self.current_epoch {
             let answer = Answer { no_later_epoch_us: asked_us, covers_us: asked_us };
             self.record_answer(from, answer, out);
         }

@@ -15,7 +15,6 @@ use harness::zk::ZkConfig;
 
 const FILE: &str = ".zookeeper-session";
 const CLOSES: &str = "Closing session 0x";
-const WAITS: &str = "waiting for that session to end";
 
 fn zookeeper(dir: &Path) -> ZkConfig {
     ZkConfig::new(&dir.join("zk")).line("maxSessionTimeout=600000")
@@ -82,12 +81,12 @@ fn cloned_card_never_displaces_its_running_original() {
         wait_serving(&original);
         clone_card(&original.log_dir(), &clone.log_dir());
 
-        // The clone's stop must not count as the end of the original's run.
+        // The clone's end must not count as the end of the original's run.
         for _ in 0..2 {
             let mut process = spawn(&clone, serials[1], own_boots[1]);
-            wait_until("the clone to wait", || process.log().contains(WAITS));
-            process.stop();
-            assert!(!process.log().contains(CLOSES), "{}", process.log());
+            assert!(!process.wait().success());
+            let log = process.log();
+            assert!(log.contains("id is taken") && !log.contains(CLOSES), "{log}");
         }
     }
 }

@@ -161,6 +161,7 @@ impl Place {
                 } else if path.extension().is_none_or(|end| end != "log")
                     && !path.ends_with(proto_status::history::FILE)
                     && !path.ends_with("pairing")
+                    && !path.ends_with(".refused-data")
                 {
                     found.push(name.display().to_string());
                 }
@@ -253,7 +254,7 @@ fn difference(line: &str, version: &str, theirs: &Left, ours: &Left) -> Option<S
         false if exception => !ours.stderr.is_empty(),
         false => printed(theirs) == printed(ours),
     };
-    // Java's server writes a snapshot at each start, and where the logs lie apart it looks there for the mark that
+    // Our server writes the snapshot of a start in the background. Where the logs lie apart, Java's looks there for the mark that
     // zkServer-initialize.sh has left next to the data.
     let kept = |left: &Left| -> Vec<String> {
         let of_java = |name: &String| {

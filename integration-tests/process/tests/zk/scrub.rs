@@ -87,14 +87,21 @@ fn run_in(dir: &Path, line: &str) {
     run(command, b"").success();
 }
 
+/// Starts a server for the second time, and waits for the snapshot of that start.
+fn start_and_await_snapshot(config: &ZkConfig) -> ZkServer {
+    let server = config.start_ours();
+    wait_until("the snapshot of the start", || names(&config.data_dir(), "snapshot.").len() == 2);
+    server
+}
+
 /// Damages a running server with an older and an open log in each way, and restarts it after a scrub.
 fn check_lost_files(has_log_disk: bool, writes_after_scrub: bool) {
     for accident in [
         "rm */version-2/log.*",
-        "rm */version-2/log.1",
+        "rm */version-2/log.1 */version-2/snapshot.3",
         "rm */version-2/log.4",
         "truncate -s 0 */version-2/log.4",
-        "truncate -s 16 */version-2/log.1",
+        "truncate -s 16 */version-2/log.1; rm */version-2/snapshot.3",
         "cp */version-2/log.4 copy; mv copy */version-2/log.4",
         "rm */version-2/snapshot.*",
         "rm -r */version-2",
@@ -105,7 +112,7 @@ fn check_lost_files(has_log_disk: bool, writes_after_scrub: bool) {
             config = config.line(&format!("dataLogDir={}/usb", dir.path().display()));
         }
         create(&config.start_ours(), "/older");
-        let mut server = config.start_ours();
+        let mut server = start_and_await_snapshot(&config);
         create(&server, "/before");
 
         run_in(dir.path(), accident);
@@ -206,11 +213,12 @@ fn background_scrub_continues_at_its_place_and_repairs() {
     let mut server = config.start_ours();
     create(&server, "/first");
     server.process.stop();
+    start_and_await_snapshot(&config).process.stop();
 
     let interrupted = Report { place: Some("1".to_owned()), ..Report::default() };
     interrupted.write(&data).unwrap();
     let server = config.start_ours();
-    wait_until("a pass without snapshot.0", || server.process.log().contains("has read 1 file "));
+    wait_until("a pass without snapshot.0", || server.process.log().contains("has read 2 files "));
 
     flip_bit(&data, "snapshot.0");
     wait_until("the repair", || names(&data, "damaged.") == ["damaged.snapshot.0"]);
@@ -265,6 +273,8 @@ fn member_without_the_end_of_an_epoch_does_not_spread_its_loss() {
         }
 
         let data = ensemble.member_dir(3).join("data");
+        // The snapshot of the second start would make the first log needless.
+        run_in(&data, "rm -f version-2/snapshot.[1-9]*");
         run_in(&data, &format!("{accident} version-2/{}", names(&data, "log.")[0]));
         ensemble.start(3, Kind::Ours);
         ensemble.wait_log(3, "its epoch began with other znodes");

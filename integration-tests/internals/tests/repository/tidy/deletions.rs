@@ -53,7 +53,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     // markers, notes and logs of the servers
     "scripts/deploy/planner/src/machine/notifier.rs",
     "scripts/deploy/machine/notifier.sh",
-    "broker/server/src/membership/session.rs",
+    "broker/server/src/membership/session_file.rs",
     "broker/service/src/service/local_logs.rs",
     "broker/storage/src/log/files/checkpoint.rs",
     "broker/storage/src/log/files/markers.rs",
@@ -61,6 +61,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "proto/runtime/src/logging/rotate.rs",
     "proto/runtime/src/process/jps.rs",
     "proto/status/src/history/files.rs",
+    "proto/status/src/refused_data.rs",
     "proto/status/src/scrub.rs",
     "zk-server/service/src/store/membership.rs",
     "zk-server/service/src/threads/scrub/identity.rs",

@@ -41,6 +41,16 @@ fn leader_proves_a_quorum_although_most_members_are_down() {
 }
 
 #[test]
+fn key_that_serves_without_a_quorum_is_named_until_it_is_set() {
+    let mut facts = sound();
+    stop_members(&mut facts, 3);
+    assert!(texts(&facts).contains("failover.lease.ms=-1"));
+
+    lines(&mut facts, Kind::Broker, "failover.lease.ms", "-1");
+    assert!(!texts(&facts).contains("failover.lease.ms=-1"));
+}
+
+#[test]
 fn server_that_runs_is_not_started() {
     let mut facts = sound();
     stop_members(&mut facts, 3);

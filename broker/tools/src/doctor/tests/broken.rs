@@ -249,7 +249,6 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     ),
     ("purge", |f| line(f, Kind::ZooKeeper, "autopurge.purgeInterval", "0"), "never deleted"),
     ("quorum", |f| stop_members(f, 1), "pi1:2181 does not answer; 2 others serve"),
-    ("quorum", |f| stop_members(f, 3), "refuses acks=1 too"),
     ("quorum", |f| stop_members(f, 3), "there is no majority"),
     (
         "session",

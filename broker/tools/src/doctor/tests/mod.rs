@@ -97,6 +97,7 @@ fn machine(id: i32) -> Machine {
         free_inodes: Some(1 << 20),
         is_volatile: false,
         dropped_znodes: Vec::new(),
+        refusal: None,
         has_voter: false,
         scrub: None,
         foreign: None,

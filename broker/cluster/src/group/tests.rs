@@ -401,7 +401,7 @@ fn refused_rebalances_are_logged_once_and_counted() {
     for generation in 1..=100 {
         w.fail_appends = (generation < 100).then_some(ErrorCode::NOT_ENOUGH_REPLICAS);
         let token = w.join(&id, None);
-        id = w.joined(token).member_id;
+        id = w.joined(token).member_id.to_string();
         w.sync(&id, generation, &[(&id, "mine")]);
     }
 

@@ -1,8 +1,12 @@
 //! Connects to another broker, with the TLS and the login of the listener between brokers.
+//!
+//! An address is no proof of identity: containers get theirs in the order of their starts. So the other broker is asked for its id.
 
 use std::time::Duration;
 
 use broker_common::config::KafkaConfig;
+use broker_common::ids::BrokerId;
+use broker_storage::mutants::{self, Mutant};
 use proto_client::kafka_client::{CallError, Connection, Options, Security};
 
 /// Silence of a machine that ends its connection. After a long cut the system's retransmissions are rare, and a connection to
@@ -58,7 +62,14 @@ impl Timeouts {
     }
 }
 
+/// Whether the id that a broker has named shows that it is not the `expected` one.
+pub fn is_other_broker(expected: BrokerId, named: BrokerId) -> bool {
+    named != expected && !mutants::is_active(Mutant::TrustAddress)
+}
+
+/// Looks the host up, and connects to broker `id` there. Fails if another broker answers.
 pub async fn dial(
+    id: BrokerId,
     host: &str,
     port: u16,
     security: &Security,
@@ -71,7 +82,15 @@ pub async fn dial(
         request_timeout: timeouts.answer,
         silence: timeouts.silence,
         security: security.clone(),
+        expected_broker: Some(id.get()),
         ..Options::default()
     };
-    Connection::connect(host, port, options).await
+    let connection = Connection::connect(host, port, options).await?;
+
+    match connection.broker_id() {
+        Some(found) if is_other_broker(id, BrokerId(found)) => {
+            Err(CallError::OtherBroker { address: connection.address().to_owned(), found })
+        }
+        _ => Ok(connection),
+    }
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use broker_cluster::dial::{Timeouts, dial};
 use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol};
+use broker_common::ids::BrokerId;
 use broker_common::zk::json::{BrokerInfo, LeaseMark, LeaseTerms};
 use broker_common::zk::{access, paths};
 use broker_net::Net;
@@ -257,6 +258,7 @@ pub(crate) async fn wait_for_own_hosts(config: &KafkaConfig) -> Result<(), Start
 /// Connects to the advertised addresses, and warns where this broker does not answer.
 pub(crate) async fn dial_advertised(
     config: Arc<KafkaConfig>,
+    id: BrokerId,
     cluster_id: String,
     points: Vec<EndPoint>,
 ) {
@@ -271,7 +273,7 @@ pub(crate) async fn dial_advertised(
             _ => continue,
         };
 
-        let Err(why) = check_broker_answers(&point, &cluster_id, security).await else {
+        let Err(why) = check_broker_answers(id, &point, &cluster_id, security).await else {
             continue;
         };
 
@@ -286,6 +288,7 @@ pub(crate) async fn dial_advertised(
 
 /// Whether a broker of this cluster answers there.
 async fn check_broker_answers(
+    id: BrokerId,
     point: &EndPoint,
     cluster_id: &str,
     security: Security,
@@ -294,7 +297,7 @@ async fn check_broker_answers(
 
     let timeouts = Timeouts::of(LOOKUP_TIMEOUT);
     let connected =
-        dial(&point.host, point.port, &security, "advertised.listeners", timeouts).await;
+        dial(id, &point.host, point.port, &security, "advertised.listeners", timeouts).await;
     let connection = connected.map_err(|e| e.to_string())?;
     let answer = connection.call(&MetadataRequest::default()).await;
     let answer = answer.map_err(|e| e.to_string())?;

@@ -257,7 +257,7 @@ async fn run_broker(
             if config.node.is_some() {
                 spawn_task(roles::announce(broker.clone(), lifetime));
             }
-            spawn_task(dial_advertised(config, broker.cluster_id.clone(), doubtful));
+            spawn_task(dial_advertised(config, BrokerId(broker.id), broker.cluster_id.clone(), doubtful));
             tokio::select! {
                 stop = stop_events.wait() => stop,
                 why = watch_dir_failures(&broker, failures) => Err(why),

@@ -26,6 +26,10 @@ pub enum Mutant {
     ObeyFormerController,
     /// a broker obeys what was meant for its former run (KAFKA-7235)
     ObeyForFormerRun,
+    /// a broker obeys what was meant for a later registration, which may be another broker's
+    ObeyForLaterEpoch,
+    /// a broker takes whichever broker answers at an address for the one that it has dialled
+    TrustAddress,
     /// a broker that is stopping joins the ISR (KAFKA-14140)
     LetStoppingJoin,
     /// a broker leads a partition whose log is missing, from an empty log

@@ -25,6 +25,15 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// A connection that ends sooner is not made again at once.
 const MIN_CONNECTION_LIFETIME: Duration = Duration::from_secs(1);
 
+/// The reason why a request is sent again, over a new connection.
+#[derive(Debug, thiserror::Error)]
+enum Undelivered {
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error("the broker at {0} has registered again, or is another one")]
+    OtherEpoch(String),
+}
+
 /// Where a broker listens, and how tries to connect there have gone.
 pub(super) struct Dialer {
     host: String,
@@ -58,7 +67,7 @@ impl Dialer {
     }
 
     /// One try, after a moment's rest if the previous one has failed.
-    async fn connect(&mut self) -> Result<Connection, CallError> {
+    async fn connect(&mut self, id: BrokerId) -> Result<Connection, CallError> {
         // a port forwarder accepts the connection for an absent broker, and then closes it
         let is_early = self.connected.is_some_and(|at| at.elapsed() < MIN_CONNECTION_LIFETIME);
         if is_early || self.failed > 0 {
@@ -66,7 +75,8 @@ impl Dialer {
         }
 
         let timeouts = self.timeouts.after_failures(self.failed);
-        let connected = dial(&self.host, self.port, &self.security, "controller", timeouts).await;
+        let connected =
+            dial(id, &self.host, self.port, &self.security, "controller", timeouts).await;
         match &connected {
             Ok(_) => {
                 self.connected = Some(Instant::now());
@@ -121,7 +131,7 @@ impl Remote {
                         }
                     }
                     Err(error) => {
-                        if !matches!(error, CallError::Closed(_)) {
+                        if !matches!(error, Undelivered::Call(CallError::Closed(_))) {
                             if !std::mem::replace(&mut warned, true) {
                                 let id = self.id;
                                 warn!("controller cannot reach broker {id}: {error}; retrying");
@@ -141,7 +151,7 @@ impl Remote {
         let id = self.id;
         let mut warned = false;
         loop {
-            match self.dialer.connect().await {
+            match self.dialer.connect(id).await {
                 Ok(connection) => {
                     if warned {
                         info!("controller reaches broker {id} again");
@@ -162,7 +172,7 @@ impl Remote {
         &self,
         connection: &Connection,
         request: &ControlRequest,
-    ) -> Result<Option<Event>, CallError> {
+    ) -> Result<Option<Event>, Undelivered> {
         let id = self.id;
         match request {
             ControlRequest::LeaderAndIsr(request) => {
@@ -170,7 +180,7 @@ impl Remote {
                 let answer = connection
                     .call_with_version(version, &leader_and_isr_in(version, request))
                     .await?;
-                warn_of_refusal::<LeaderAndIsrRequest>(id, answer.error_code);
+                check_answer::<LeaderAndIsrRequest>(id, connection, answer.error_code)?;
                 let results = leader_and_isr_results(request, answer);
                 Ok(Some(Event::Assigned { broker: id, results }))
             }
@@ -179,7 +189,7 @@ impl Remote {
                 let answer = connection
                     .call_with_version(version, &update_metadata_in(version, request))
                     .await?;
-                warn_of_refusal::<UpdateMetadataRequest>(id, answer.error_code);
+                check_answer::<UpdateMetadataRequest>(id, connection, answer.error_code)?;
                 Ok(cleared_offsets(id, request, &answer))
             }
             ControlRequest::StopReplica(request) => {
@@ -187,7 +197,7 @@ impl Remote {
                 let mut results = Vec::new();
                 for part in stop_replica_in(version, request) {
                     let answer = connection.call_with_version(version, &part).await?;
-                    warn_of_refusal::<StopReplicaRequest>(id, answer.error_code);
+                    check_answer::<StopReplicaRequest>(id, connection, answer.error_code)?;
                     results.extend(deletion_results(&part, answer));
                 }
                 Ok(Some(Event::Stopped { broker: id, results }))
@@ -196,10 +206,21 @@ impl Remote {
     }
 }
 
-fn warn_of_refusal<R: Request>(broker: BrokerId, error: ErrorCode) {
+fn check_answer<R: Request>(
+    broker: BrokerId,
+    connection: &Connection,
+    error: ErrorCode,
+) -> Result<(), Undelivered> {
+    // The right broker must not miss a request that another one has refused. If it is the right one and has registered again,
+    // the controller ends this channel.
+    if error == ErrorCode::STALE_BROKER_EPOCH && connection.broker_id().is_none() {
+        return Err(Undelivered::OtherEpoch(connection.address().to_owned()));
+    }
+
     if error != ErrorCode::NONE {
         warn!("broker {broker} refuses {}: {error:?}", R::KEY);
     }
+    Ok(())
 }
 
 /// Before version 2 partitions are not grouped by topic.

@@ -23,6 +23,12 @@ pub fn is_for_former_run(broker_epoch: BrokerEpoch, current: BrokerEpoch) -> boo
     is_former && !mutants::is_active(Mutant::ObeyForFormerRun)
 }
 
+/// Whether a request is for a registration that this broker does not know. That may be its own next one, or that of another
+/// broker whose address it has got. Apache's broker obeys such a request.
+pub fn is_for_later_epoch(broker_epoch: BrokerEpoch, current: BrokerEpoch) -> bool {
+    broker_epoch > current && !mutants::is_active(Mutant::ObeyForLaterEpoch)
+}
+
 /// A partition that this broker has a replica of.
 #[derive(Debug, Clone, Copy)]
 pub struct HostedReplica {

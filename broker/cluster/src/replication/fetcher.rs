@@ -80,7 +80,7 @@ pub async fn dial_peer(
     let config = peers.config();
     let unknown = || Unreachable::NoAddress(config.inter_broker_listener.clone());
     let (host, port) = peers.address_of(id).ok_or_else(unknown)?;
-    Ok(dial(&host, port, &config.peer_security, client_id, timeouts).await?)
+    Ok(dial(id, &host, port, &config.peer_security, client_id, timeouts).await?)
 }
 
 #[derive(Debug)]
@@ -368,7 +368,7 @@ impl Fetcher {
 
     async fn connect(&mut self) -> Result<LeaderFeatures, FetchError> {
         let link = match self.link.take() {
-            Some(link) if !link.connection.is_closed() => link,
+            Some(link) if link.connection.is_usable() => link,
             _ => self.dial().await?,
         };
         let listed = link.connection.version_of::<FetchRequest>()?;

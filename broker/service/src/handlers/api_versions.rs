@@ -6,6 +6,7 @@ use broker_storage::metrics::{Account, Software};
 use proto::kafka::extensions::WATCHER_CLIENT_ID;
 use proto::kafka::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
 use proto::kafka::{ApiKey, ErrorCode, ThrottleTime, frame};
+use proto_client::kafka_client::identity::{broker_id_from_tags, broker_id_to_tags};
 
 use super::groups::WITH_TOPIC_IDS;
 use super::{Call, Handled, served_apis};
@@ -33,7 +34,7 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
         call.peer.software.get_or_init(|| cut_name(&format!("{name} {version}")).to_owned());
     }
 
-    let response = if named {
+    let mut response = if named {
         // no finalized features: an epoch of 0 is what /feature has from its first writing on
         ApiVersionsResponse {
             api_keys: served_versions(&call.broker),
@@ -47,7 +48,15 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
         }
     };
 
-    if call.client_id.as_deref() == Some(WATCHER_CLIENT_ID) && call.is_from_broker() {
+    let expected = broker_id_from_tags(&request.unknown_tags);
+    if expected.is_some() && call.is_from_broker() {
+        response.unknown_tags = broker_id_to_tags(call.broker.id);
+    }
+
+    // A watcher that looks for another broker hangs up at once, which must not shorten the lease of this one.
+    let is_watcher = call.client_id.as_deref() == Some(WATCHER_CLIENT_ID)
+        && expected.is_none_or(|id| id == call.broker.id);
+    if is_watcher && call.is_from_broker() {
         let guard = || WatcherGuard(call.broker.lease.clone());
         call.peer.watcher.get_or_init(guard);
     }

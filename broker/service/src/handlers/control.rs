@@ -2,10 +2,11 @@
 //! KafkaApis.handleLeaderAndIsrRequest and its sisters.
 
 use std::collections::HashMap;
+use std::sync::atomic::Ordering;
 
 use broker_cluster::controller::SubmittedIsrChange;
 use broker_cluster::controller::request::ControllerRequest;
-use broker_cluster::replication::fence::is_for_former_run;
+use broker_cluster::replication::fence::{is_for_former_run, is_for_later_epoch};
 use broker_cluster::txn::BLOCK_SIZE;
 use broker_common::extensions::Extension;
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionEpoch};
@@ -23,31 +24,48 @@ use proto::kafka::messages::controlled_shutdown::{
 use proto::kafka::messages::leader_and_isr::{LeaderAndIsrRequest, LeaderAndIsrResponse};
 use proto::kafka::messages::stop_replica::{StopReplicaRequest, StopReplicaResponse};
 use proto::kafka::messages::update_metadata::{UpdateMetadataRequest, UpdateMetadataResponse};
-use proto::kafka::{ErrorCode, Str, Uuid};
+use proto::kafka::{ErrorCode, Message, Str, Uuid};
 use tokio::sync::oneshot;
-use tracing::warn;
+use tracing::{info, warn};
 
-use super::{Call, Handled};
+use super::{Answer, Call, Handled};
 use crate::service::deleted_topics::stop_replicas;
 
-/// Whether a request was meant for this broker's former registration, which is known once it has registered: the controller
-/// repeats what the former run has not answered, and this one would lead with what a power cut has left.
-async fn is_stale(call: &Call, broker_epoch: BrokerEpoch) -> bool {
+/// Refuses a request that is not for this broker's present registration, which is known once it has registered. `with_code`
+/// builds a response with an error.
+async fn refuse_other_epoch<M: Message>(
+    call: &Call,
+    broker_epoch: i64,
+    with_code: impl FnOnce(ErrorCode) -> M,
+) -> Option<Answer> {
     call.broker.registered.wait().await;
     let current = call.broker.epoch();
-    let stale = is_for_former_run(broker_epoch, current);
-    if stale {
+
+    // The controller repeats what the former run has not answered, and this one would lead with what a power cut has left.
+    if is_for_former_run(BrokerEpoch(broker_epoch), current) {
         warn!("{} with broker epoch {broker_epoch} ignored, now {current}", call.api_key);
+        return Some(call.answer(&with_code(ErrorCode::STALE_BROKER_EPOCH)));
     }
-    stale
+
+    // Apache's controller never repeats a request that has got an answer.
+    if is_for_later_epoch(BrokerEpoch(broker_epoch), current) {
+        if call.broker.logged_later_epoch.swap(broker_epoch, Ordering::AcqRel) != broker_epoch {
+            info!(
+                "The controller has sent {} for broker epoch {broker_epoch}, and this broker has {current}. It closes the \
+                 connection, so that the controller looks for the right broker again",
+                call.api_key
+            );
+        }
+        return Some(Answer::Close);
+    }
+    None
 }
 
 pub(super) fn leader_and_isr(call: Call, request: LeaderAndIsrRequest) -> Handled {
     Handled::pending(async move {
-        if is_stale(&call, BrokerEpoch(request.broker_epoch)).await {
-            let error_code = ErrorCode::STALE_BROKER_EPOCH;
-            return call
-                .answer(&LeaderAndIsrResponse { error_code, ..LeaderAndIsrResponse::default() });
+        let with_code = |error_code| LeaderAndIsrResponse { error_code, ..Default::default() };
+        if let Some(refusal) = refuse_other_epoch(&call, request.broker_epoch, with_code).await {
+            return refusal;
         }
 
         let mut response = call.broker.apply_leader_and_isr(&request).await;
@@ -63,12 +81,9 @@ pub(super) fn leader_and_isr(call: Call, request: LeaderAndIsrRequest) -> Handle
 
 pub(super) fn update_metadata(call: Call, request: UpdateMetadataRequest) -> Handled {
     Handled::pending(async move {
-        if is_stale(&call, BrokerEpoch(request.broker_epoch)).await {
-            let error_code = ErrorCode::STALE_BROKER_EPOCH;
-            return call.answer(&UpdateMetadataResponse {
-                error_code,
-                ..UpdateMetadataResponse::default()
-            });
+        let with_code = |error_code| UpdateMetadataResponse { error_code, ..Default::default() };
+        if let Some(refusal) = refuse_other_epoch(&call, request.broker_epoch, with_code).await {
+            return refusal;
         }
         call.answer(&call.broker.update_metadata(&request).await)
     })
@@ -76,10 +91,9 @@ pub(super) fn update_metadata(call: Call, request: UpdateMetadataRequest) -> Han
 
 pub(super) fn stop_replica(call: Call, request: StopReplicaRequest) -> Handled {
     Handled::pending(async move {
-        if is_stale(&call, BrokerEpoch(request.broker_epoch)).await {
-            let error_code = ErrorCode::STALE_BROKER_EPOCH;
-            return call
-                .answer(&StopReplicaResponse { error_code, ..StopReplicaResponse::default() });
+        let with_code = |error_code| StopReplicaResponse { error_code, ..Default::default() };
+        if let Some(refusal) = refuse_other_epoch(&call, request.broker_epoch, with_code).await {
+            return refusal;
         }
         let response = stop_replicas(&call.broker, &request).await;
         call.answer(&response)

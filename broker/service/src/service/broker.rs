@@ -78,6 +78,8 @@ pub struct Broker {
     pub(super) joined: Latch,
     /// a log line has named why clients are disconnected before `cluster_known`
     pub(crate) logged_unknown_cluster: AtomicBool,
+    /// The last broker epoch above its own that a log line has named.
+    pub(crate) logged_later_epoch: AtomicI64,
     pub metrics: Arc<Metrics>,
     pub curves: Curves,
     pub(crate) clients: super::clients::Clients,
@@ -161,6 +163,7 @@ impl Broker {
             cluster_known: Latch::default(),
             joined: Latch::default(),
             logged_unknown_cluster: AtomicBool::new(false),
+            logged_later_epoch: AtomicI64::new(-1),
             metrics: Arc::default(),
             curves: Curves::default(),
             clients: Default::default(),

@@ -10,6 +10,7 @@ use broker_cluster::dial::{Timeouts, dial};
 use broker_cluster::lease::{self, FailureDetector};
 use broker_common::clock::Clock;
 use broker_common::config::{EndPoint, KafkaConfig};
+use broker_common::ids::BrokerId;
 use proto::kafka::extensions::WATCHER_CLIENT_ID;
 use proto::kafka::messages::api_versions::ApiVersionsRequest;
 use proto_client::zk_client::ZkClient;
@@ -36,13 +37,14 @@ pub async fn wait_until_replaced(client: &ZkClient, config: &KafkaConfig, watche
     let clock = Clock::start();
     let (detector, observed) = watch::channel(FailureDetector::new(terms.ms, 0));
     tokio::select! {
-        never = observe(point, config, &detector, &clock) => match never {},
+        never = observe(watched.id, point, config, &detector, &clock) => match never {},
         () = replace_when_suspected(client, watched, observed, &clock) => {}
     }
 }
 
 /// Keeps a connection to the broker, and reports its answers and its end to the detector.
 async fn observe(
+    id: BrokerId,
     point: &EndPoint,
     config: &KafkaConfig,
     detector: &watch::Sender<FailureDetector>,
@@ -52,7 +54,7 @@ async fn observe(
     let interval = Duration::from_millis(detector.borrow().ping_interval_ms());
     let ping = ApiVersionsRequest::default();
     loop {
-        match dial(&point.host, point.port, &config.peer_security, WATCHER_CLIENT_ID, timeouts)
+        match dial(id, &point.host, point.port, &config.peer_security, WATCHER_CLIENT_ID, timeouts)
             .await
         {
             Ok(connection) => {

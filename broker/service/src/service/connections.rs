@@ -33,7 +33,7 @@ impl Connections {
         broker: &Broker,
         id: i32,
     ) -> Result<Connection, Unreachable> {
-        if let Some(known) = self.lock().get(&id).filter(|known| !known.is_closed()) {
+        if let Some(known) = self.lock().get(&id).filter(|known| known.is_usable()) {
             return Ok(known.clone());
         }
 

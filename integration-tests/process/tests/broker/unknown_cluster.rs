@@ -32,7 +32,7 @@ fn brokers_alone(config: &BrokerConfig) -> UpdateMetadataRequest {
     UpdateMetadataRequest {
         controller_id: 2,
         controller_epoch: 1,
-        broker_epoch: i64::MAX,
+        broker_epoch: -1,
         live_brokers: vec![broker],
         ..Default::default()
     }

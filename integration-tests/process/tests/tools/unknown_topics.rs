@@ -33,7 +33,7 @@ fn send_metadata(config: &BrokerConfig, leader: Option<(&str, i32)>) {
     let mut request = UpdateMetadataRequest {
         controller_id: -1,
         controller_epoch: 100,
-        broker_epoch: i64::MAX,
+        broker_epoch: -1,
         ..Default::default()
     };
     if let Some((topic, leader)) = leader {

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use broker_cluster::controller::{ControlRequest, Event as Happened, LiveBroker};
 use broker_cluster::replication::fence::{
-    AssignedRole, AssignmentAction, StopOrder, is_for_former_run,
+    AssignedRole, AssignmentAction, StopOrder, is_for_former_run, is_for_later_epoch,
 };
 use broker_cluster::replication::missing_logs::{MissingLogAction, action_for};
 use broker_cluster::replication::replica_manager::{TakenRole, apply_role};
@@ -14,7 +14,7 @@ use proto::kafka::ErrorCode;
 
 use super::asks::{Answer, Ask, Asker};
 use super::facts::Seen;
-use super::net::{ConnectOutcome, Party, Purpose};
+use super::net::{ConnectOutcome, Message, Party, Purpose};
 use super::plan::{MS, SECOND};
 use super::session::Input;
 use super::world::{Event, World, id_of, node_of};
@@ -30,6 +30,15 @@ pub(super) struct Channel {
     /// the first request of the queue is on its way
     is_asked: bool,
     connected_at: u64,
+}
+
+fn epochs_of(request: &ControlRequest) -> (BrokerEpoch, ControllerEpoch) {
+    let (broker, controller) = match request {
+        ControlRequest::LeaderAndIsr(r) => (r.broker_epoch, r.controller_epoch),
+        ControlRequest::UpdateMetadata(r) => (r.broker_epoch, r.controller_epoch),
+        ControlRequest::StopReplica(r) => (r.broker_epoch, r.controller_epoch),
+    };
+    (BrokerEpoch(broker), ControllerEpoch(controller))
 }
 
 impl World {
@@ -165,7 +174,17 @@ impl World {
     /// A broker that is to take over from one that it has vouched for waits until the vouch has expired.
     pub(super) fn control_asked(&mut self, node: usize, asker: Asker, request: ControlRequest) {
         let now_ms = self.now / MS;
+        let is_misdirected = self.is_misdirected(asker.0);
         let Some(process) = self.at(node) else { return };
+
+        // The broker ends the connection for a later epoch. The controller does so when a broker without an id refuses.
+        let (epoch, _) = epochs_of(&request);
+        let is_refused = is_misdirected && is_for_former_run(epoch, process.epoch);
+        if is_refused || is_for_later_epoch(epoch, process.epoch) {
+            self.coverage.happened("request for another epoch sent again");
+            return self.send(asker.0, false, Message::Closed);
+        }
+
         let wait_ms = match &request {
             ControlRequest::LeaderAndIsr(request) => {
                 let mut lease = process.lease.machine.borrow_mut();
@@ -190,15 +209,10 @@ impl World {
     }
 
     fn obey(&mut self, node: usize, request: ControlRequest) -> Vec<(TopicPartition, ErrorCode)> {
-        let (epoch, controller_epoch) = match &request {
-            ControlRequest::LeaderAndIsr(r) => (r.broker_epoch, r.controller_epoch),
-            ControlRequest::UpdateMetadata(r) => (r.broker_epoch, r.controller_epoch),
-            ControlRequest::StopReplica(r) => (r.broker_epoch, r.controller_epoch),
-        };
         let Some(process) = self.at(node) else {
             return Vec::new();
         };
-        let (epoch, controller_epoch) = (BrokerEpoch(epoch), ControllerEpoch(controller_epoch));
+        let (epoch, controller_epoch) = epochs_of(&request);
         let current = process.epoch;
         if is_for_former_run(epoch, current) {
             self.coverage.happened("request for a former run refused");

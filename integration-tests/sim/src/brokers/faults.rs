@@ -56,9 +56,12 @@ pub enum Kind {
     Balance,
     /// an operator moves a replica
     Reassign,
+    /// two brokers restart with each other's address
+    SwapAddresses,
 }
 
 impl Kind {
+    /// The kinds that random plans draw from. A further one would change the plan of each recorded seed.
     pub const ALL: &'static [Self] = &[
         Self::Kill,
         Self::KillController,
@@ -110,6 +113,7 @@ impl Kind {
             Self::SlowNet => "slow network",
             Self::Balance => "leaders balanced",
             Self::Reassign => "replica moved",
+            Self::SwapAddresses => "addresses swapped",
         }
     }
 }
@@ -251,6 +255,7 @@ impl World {
             // moving the only replica would replace a live leader without a handover request
             Kind::Reassign if self.plan.replicas < 3 => return,
             Kind::Reassign => self.operate(pick),
+            Kind::SwapAddresses => self.swap_addresses(node, pick, over),
         }
         self.coverage.fault(kind.name());
     }
@@ -293,7 +298,8 @@ impl World {
     fn is_whole(&mut self) -> bool {
         self.firewalls.release(self.now);
         let is_net_whole = self.firewalls.is_whole() && self.slowness == 1;
-        let is_quiet = self.now >= self.disturbed_at.max(self.loss.until) + 2 * SECOND;
+        let is_quiet =
+            self.now >= self.disturbed_at.max(self.loss.until).max(self.swap.until) + 2 * SECOND;
         let serves = |client: &Client| self.now < client.progress_at + SECOND;
         let stays = |node: &Node| node.process.as_ref().is_some_and(|one| !one.is_stopping);
         is_net_whole

@@ -49,6 +49,7 @@ pub mod absences;
 pub mod accident_facts;
 pub mod accident_plan;
 mod accidents;
+mod addresses;
 mod asks;
 mod broker;
 mod channel;

@@ -158,10 +158,13 @@ impl World {
     }
 
     pub(super) fn try_to_connect(&mut self, conn: u64) {
-        let Some(Conn { client, server, .. }) = self.conns.get(&conn) else {
+        let Some(&Conn { client, server, .. }) = self.conns.get(&conn) else {
             return;
         };
-        let (from, server) = (client.place(), *server);
+        let Some(server) = self.route(client, server) else {
+            return self.schedule(self.now, Event::Dialled { conn, tried: ConnectOutcome::Failed });
+        };
+        let from = client.place();
         let is_dark = self.nodes.get(server).is_some_and(|node| node.is_dark);
         let is_cut = self.is_blocked(from, server) || self.is_blocked(server, from);
         // the system repeats a lost SYN after a second
@@ -180,6 +183,7 @@ impl World {
         };
         if let Some(known) = self.conns.get_mut(&conn) {
             known.life = life.unwrap_or(0);
+            known.server = server;
         }
         self.schedule(self.now, Event::Dialled { conn, tried });
     }

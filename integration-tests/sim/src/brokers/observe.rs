@@ -414,6 +414,7 @@ impl World {
         self.slowness = 1;
         self.firewalls.heal();
         self.loss.until = now;
+        self.swap.until = now;
         self.disturbed_at = now;
         for node in 0..self.nodes.len() {
             self.nodes[node].space.filled_until = now;

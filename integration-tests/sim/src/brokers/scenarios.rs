@@ -243,6 +243,14 @@ pub const SCENARIOS: &[Scenario] = &[
         },
     },
     Scenario {
+        name: "brokers restart with each other's address",
+        issues: &["swapped-addresses"],
+        prepare: |plan, rng| {
+            let kinds = [Kind::SwapAddresses, Kind::SwapAddresses, Kind::Reassign, Kind::Balance];
+            often(plan, rng, &kinds, 4 * SECOND);
+        },
+    },
+    Scenario {
         name: "firewalls reject",
         issues: &["firewall"],
         prepare: |plan, rng| {

@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 use super::absences::Absence;
 use super::accident_plan::Accident;
 use super::accidents::{ClusterAccidents, NodeAccidents, Stage};
+use super::addresses::Swap;
 use super::asks::Asker;
 use super::broker::{Node, Process};
 use super::clients::Client;
@@ -271,6 +272,7 @@ pub struct World {
     pub(super) cuts: Cuts<(u64, bool), Message>,
     /// directions in which connections are refused
     pub(super) firewalls: Cuts<(), ()>,
+    pub(super) swap: Swap,
     pub(super) loss: Loss,
     /// when the last fault began
     pub(super) disturbed_at: u64,
@@ -352,6 +354,7 @@ impl World {
             next_transaction: 0,
             cuts: Cuts::default(),
             firewalls: Cuts::default(),
+            swap: Swap::default(),
             loss: Loss::default(),
             disturbed_at: 0,
             slowness: 1,

@@ -52,6 +52,16 @@ fn follower_that_purges_the_tombstones_that_its_leader_holds() {
 }
 
 #[test]
+fn broker_that_obeys_the_orders_for_another_one() {
+    is_found(Mutant::ObeyForLaterEpoch, "swapped-addresses", &["ObeysOwnOrders"]);
+}
+
+#[test]
+fn broker_that_trusts_an_address() {
+    is_found(Mutant::TrustAddress, "swapped-addresses", &["Recovers"]);
+}
+
+#[test]
 fn broker_that_serves_batches_unchecked() {
     is_found(
         Mutant::ServeUnchecked,

@@ -63,6 +63,12 @@ fn exercise(issue: &str, seeds: u64, events: &[&str], checks: &[&str]) {
 }
 
 #[test]
+fn swapped_addresses_break_nothing() {
+    let events = ["connection to another broker dropped", "request for another epoch sent again"];
+    exercise("swapped-addresses", 2, &events, &["ObeysOwnOrders"]);
+}
+
+#[test]
 fn consumer_group_survives_lost_answers_and_moving_coordinators() {
     let events = [
         "answer to a member lost",

@@ -7,7 +7,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use proto::buf::ReadError;
@@ -29,6 +29,7 @@ use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 use super::hold::ThrottleDelay;
+use super::identity::{Refusals, broker_id_from_tags, broker_id_to_tags};
 use super::login::{Security, Session};
 use super::reports::WaitReporter;
 use crate::wrong_port::is_zookeeper;
@@ -53,6 +54,8 @@ pub struct Options {
     /// the largest answer that is read, in bytes
     pub max_frame: usize,
     pub security: Security,
+    /// The id that a broker expects of another one. The other one is then asked for its id.
+    pub expected_broker: Option<i32>,
 }
 
 impl Default for Options {
@@ -65,6 +68,7 @@ impl Default for Options {
             reporter: WaitReporter::default(),
             max_frame: 200 << 20,
             security: Security::default(),
+            expected_broker: None,
         }
     }
 }
@@ -104,6 +108,8 @@ pub enum CallError {
         "{0} does not know the brokers and topics of its cluster yet: it waits for a controller"
     )]
     UnknownCluster(String),
+    #[error("{address} leads to broker {found} at the moment")]
+    OtherBroker { address: String, found: i32 },
     #[error("the connection to {0} is closed")]
     Closed(String),
     #[error("{address} did not answer {api:?} within {} ms", .after.as_millis())]
@@ -160,6 +166,8 @@ pub struct Connection {
     calls: mpsc::Sender<Call>,
     next_id: Arc<AtomicI32>,
     versions: Arc<Vec<(i16, VersionRange)>>,
+    broker_id: Option<i32>,
+    refusals: Arc<Refusals>,
     options: Arc<Options>,
     hold: Arc<ThrottleDelay>,
     was_closed_in_order: Arc<AtomicBool>,
@@ -214,7 +222,8 @@ impl Connection {
             let max = v.max_version;
             (v.api_key, VersionRange { min, max })
         });
-        let connection = Self { versions: Arc::new(ranges.collect()), ..self.clone() };
+        let broker_id = broker_id_from_tags(&answer.unknown_tags);
+        let connection = Self { versions: Arc::new(ranges.collect()), broker_id, ..self.clone() };
         connection.apply_throttle(answer.throttle_time_ms);
         Ok(connection)
     }
@@ -281,6 +290,8 @@ impl Connection {
             calls,
             next_id: Arc::default(),
             versions: Arc::default(),
+            broker_id: None,
+            refusals: Arc::default(),
             options: Arc::new(options),
             hold: Arc::default(),
             was_closed_in_order: end.was_closed_in_order,
@@ -293,7 +304,7 @@ impl Connection {
         let request = ApiVersionsRequest {
             client_software_name: Str::from_static("zk-kafka-tools"),
             client_software_version: Str::from_static(env!("CARGO_PKG_VERSION")),
-            ..ApiVersionsRequest::default()
+            unknown_tags: self.options.expected_broker.map(broker_id_to_tags).unwrap_or_default(),
         };
         let mut answer = self.ask_versions_as(3, &request).await?;
         if answer.error_code == ErrorCode::UNSUPPORTED_VERSION {
@@ -334,6 +345,17 @@ impl Connection {
     /// Whether the other side has hung up.
     pub fn is_closed(&self) -> bool {
         self.calls.is_closed()
+    }
+
+    /// The id that the broker has named. Apache's brokers name none.
+    pub fn broker_id(&self) -> Option<i32> {
+        self.broker_id
+    }
+
+    /// Whether a broker should keep this connection to another one. If that one has named no id and only refuses, the name may
+    /// have a new address.
+    pub fn is_usable(&self) -> bool {
+        !self.is_closed() && !self.refusals.have_lasted()
     }
 
     /// Whether the other side has closed the connection, which neither a reset nor a timeout does.
@@ -388,9 +410,12 @@ impl Connection {
         let request = self.encode(version, request)?;
         let id = request.correlation_id;
         let frame = self.exchange(request).await?;
-        let (got, throttled, body) = frame::read_response_throttled::<R>(&frame, version)
+        let (got, summary, body) = frame::read_summarized_response::<R>(&frame, version)
             .map_err(|error| self.decode_error(R::KEY, error))?;
-        self.apply_throttle(throttled);
+        self.apply_throttle(summary.throttled);
+        if self.broker_id != self.options.expected_broker {
+            self.refusals.record_answer(summary.has_error, Instant::now());
+        }
         if got != id {
             return Err(self.decode_error(R::KEY, ReadError::Invalid("correlation id")));
         }

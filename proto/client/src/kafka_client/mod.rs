@@ -40,6 +40,7 @@ pub mod consumer;
 mod failover;
 pub mod fetcher;
 mod hold;
+pub mod identity;
 mod incremental;
 mod login;
 pub mod membership;

@@ -21,18 +21,20 @@ pub struct Decoder<'a> {
     end: usize,
     /// bytes of memory that elements of arrays and unknown fields may still take
     room: usize,
-    throttled: ThrottleTime,
+    summary: Summary,
+}
+
+/// The facts that a connection needs of a response of any type.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Summary {
+    pub throttled: ThrottleTime,
+    /// The response or one of its parts has an error code.
+    pub has_error: bool,
 }
 
 impl<'a> Decoder<'a> {
     pub fn new(frame: &'a Bytes) -> Self {
-        Self {
-            frame,
-            at: 0,
-            end: frame.len(),
-            room: usize::MAX,
-            throttled: ThrottleTime::default(),
-        }
+        Self { frame, at: 0, end: frame.len(), room: usize::MAX, summary: Summary::default() }
     }
 
     /// One that refuses messages whose elements of arrays and unknown fields take more than `room` bytes of
@@ -55,14 +57,20 @@ impl<'a> Decoder<'a> {
         self.remaining() == 0
     }
 
-    /// Throttle time in the message as read so far.
-    pub fn throttled(&self) -> ThrottleTime {
-        self.throttled
+    /// Describes the message as read so far.
+    pub fn summary(&self) -> Summary {
+        self.summary
     }
 
     pub(super) fn throttle_time(&mut self) -> Result<ThrottleTime, ReadError> {
-        self.throttled = ThrottleTime(i32::from_be_bytes(self.array()?));
-        Ok(self.throttled)
+        self.summary.throttled = ThrottleTime(i32::from_be_bytes(self.array()?));
+        Ok(self.summary.throttled)
+    }
+
+    pub(super) fn error_code(&mut self) -> Result<i16, ReadError> {
+        let code = i16::from_be_bytes(self.array()?);
+        self.summary.has_error |= code != 0;
+        Ok(code)
     }
 
     /// Passes over `n` bytes and gives their place in the frame.
@@ -206,7 +214,7 @@ impl<'a> Decoder<'a> {
                 at: start,
                 end: start + len,
                 room: self.room,
-                throttled: ThrottleTime::default(),
+                summary: Summary::default(),
             };
 
             let known = known(tag, &mut field)?;

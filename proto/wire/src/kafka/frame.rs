@@ -5,7 +5,7 @@
 use bytes::Bytes;
 
 use super::api_key::{ApiKey, Request, ResponseBody};
-use super::decode::Decoder;
+use super::decode::{Decoder, Summary};
 use super::encode::{EncodeError, Encoder, ErrorTally};
 use super::header::{RequestHeader, ResponseHeader};
 use super::out::FrameOut;
@@ -81,16 +81,16 @@ pub fn read_response<R: Request>(
     frame: &Bytes,
     version: i16,
 ) -> Result<(i32, R::Response), ReadError> {
-    read_response_throttled::<R>(frame, version).map(|(id, _, body)| (id, body))
+    read_summarized_response::<R>(frame, version).map(|(id, _, body)| (id, body))
 }
 
-/// Decodes a response with its throttle time.
-pub fn read_response_throttled<R: Request>(
+/// Decodes a response with its summary.
+pub fn read_summarized_response<R: Request>(
     frame: &Bytes,
     version: i16,
-) -> Result<(i32, ThrottleTime, R::Response), ReadError> {
+) -> Result<(i32, Summary, R::Response), ReadError> {
     let mut d = Decoder::new(frame);
     let header = ResponseHeader::read(&mut d, R::KEY.response_header_version(version))?;
     let body = R::Response::decode(&mut d, version)?;
-    Ok((header.correlation_id, d.throttled(), body))
+    Ok((header.correlation_id, d.summary(), body))
 }

@@ -150,7 +150,7 @@ impl Wire for bool {
 
 impl Wire for ErrorCode {
     fn read(d: &mut Decoder<'_>, _: Ver) -> Result<Self, ReadError> {
-        d.array().map(|b| Self(i16::from_be_bytes(b)))
+        d.error_code().map(Self)
     }
     fn write(&self, e: &mut Encoder, _: Ver) -> Result<(), EncodeError> {
         e.put_error_code(*self);

@@ -309,7 +309,7 @@ impl IsrSender {
     async fn controller_connection(&mut self) -> Result<Connection, Unanswered> {
         let id = self.broker.metadata.load().controller_id.ok_or(Unanswered::NoController)?;
         if let Some((known, connection)) = &self.controller {
-            if *known == id && !connection.is_closed() {
+            if *known == id && connection.is_usable() {
                 return Ok(connection.clone());
             }
         }

@@ -26,6 +26,7 @@ mod one_controller;
 mod one_history;
 mod one_owner;
 mod only_owners_commit;
+mod own_orders;
 mod producers_outlast_full_disk;
 mod queue_drains;
 mod queue_skips_nothing;
@@ -66,6 +67,7 @@ pub const INVARIANTS: &[(&str, Check)] = &[
     ("IsrIsAlive", isr_is_alive::check),
     ("OneController", one_controller::check),
     ("FormerRunsAreOver", former_runs::check),
+    ("ObeysOwnOrders", own_orders::check),
     ("LiveIsNotDead", live_is_not_dead::check),
     ("CommitsAreKept", commits_are_kept::check),
     ("TruncationIsTold", truncation_is_told::check),

@@ -33,6 +33,8 @@ tags! {
     UNREGISTER = 10_032 in AlterReplicaLogDirs;
     /// The broker is to apply all changes that ZooKeeper has before it answers.
     CATCH_UP = 10_035 in ApiVersions;
+    /// The id of the broker that another one wants to reach, and in the response the id of the one that answers.
+    BROKER_ID = 10_036 in ApiVersions;
     /// The deleted and missing records of a partition, for another replica.
     FETCH_NOTES = 10_040 in Fetch;
     /// A question about damage, and the status of each log directory.

@@ -192,10 +192,10 @@ fn throttle_time_is_sent_where_the_version_has_it() {
         let (throttled, body) = (ThrottleTime(250), HeartbeatResponse::default());
         let frame = frame::encode_response_counted(ApiKey::Heartbeat, version, 9, throttled, &body);
         let frame = frame.expect("fits").0.into_bytes().expect("no file");
-        let read = frame::read_response_throttled::<HeartbeatRequest>(&frame.slice(4..), version);
-        let (_, throttled, body) = read.expect("a response");
-        assert_eq!(throttled, body.throttle_time_ms);
-        throttled
+        let read = frame::read_summarized_response::<HeartbeatRequest>(&frame.slice(4..), version);
+        let (_, summary, body) = read.expect("a response");
+        assert_eq!(summary.throttled, body.throttle_time_ms);
+        summary.throttled
     };
     assert_eq!([0, 1, 4].map(told), [ThrottleTime(0), ThrottleTime(250), ThrottleTime(250)]);
 }

@@ -90,14 +90,49 @@ pub(crate) fn localhost_warning(config: &KafkaConfig) -> Option<String> {
     ))
 }
 
-/// No other broker may have an address of this one: clients would reach the wrong process
-/// (KafkaServer.createBrokerInfo).
+/// No other broker may have an address of this one: clients would reach the wrong process (KafkaServer.createBrokerInfo). A
+/// stopped broker's registration may still have the address that this container has got, so its end is awaited.
 pub(crate) async fn check_end_points(
     config: &KafkaConfig,
     client: &ZkClient,
-    own: (i32, &BrokerInfo),
+    id: i32,
+    info: &BrokerInfo,
 ) -> Result<(), StartError> {
-    let (id, info) = own;
+    const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+    let (key, place) = advertised_key(config);
+    let limit = 2 * client.session_timeout();
+    // No session ends without a quorum, so the time for which a read waits does not count.
+    let mut waited = Duration::ZERO;
+    while let Some((other, common)) = find_taken_end_points(client, id, info).await? {
+        if waited >= limit {
+            return Err(StartError(format!(
+                "{place}: {key}: requirement failed: Configured end points {common} in advertised \
+                 listeners are already registered by broker {other}: give each broker an address \
+                 of its own"
+            )));
+        }
+        if waited.is_zero() {
+            warn!(
+                target: STARTUP,
+                "{place}: {key}: broker {other} is registered with {common}; waiting up to {} s for its session to end. If \
+                 that broker runs there, give this one an address of its own",
+                limit.as_secs()
+            );
+        }
+
+        tokio::time::sleep(POLL_INTERVAL).await;
+        waited += POLL_INTERVAL;
+    }
+    Ok(())
+}
+
+/// Returns another broker that is registered with addresses of this one, and those addresses.
+async fn find_taken_end_points(
+    client: &ZkClient,
+    id: i32,
+    info: &BrokerInfo,
+) -> Result<Option<(i32, String)>, StartError> {
     let live = access::children(client, paths::BROKER_IDS, false).await;
     let others = live.map_err(to_start_error)?.into_iter();
     for other in others.filter_map(|name| name.parse().ok()).filter(|other| *other != id) {
@@ -113,16 +148,10 @@ pub(crate) async fn check_end_points(
 
         let common = common_end_points(info, &theirs);
         if !common.is_empty() {
-            let (key, place) = advertised_key(config);
-            return Err(StartError(format!(
-                "{place}: {key}: requirement failed: Configured end points {common} in advertised \
-                 listeners are already registered by broker {other}: give each broker an address \
-                 of its own; if broker {other} is gone, its registration goes with its ZooKeeper \
-                 session"
-            )));
+            return Ok(Some((other, common)));
         }
     }
-    Ok(())
+    Ok(None)
 }
 
 fn common_end_points(own: &BrokerInfo, theirs: &BrokerInfo) -> String {

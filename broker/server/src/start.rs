@@ -376,8 +376,8 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         tls.live().spawn_reloader();
     }
 
-    let (client, events) = tokio::select! {
-        joined = advise_during(&config, join_cluster(&config, &client_config, &first_dir)) => joined?,
+    let (mut client, mut events) = tokio::select! {
+        joined = advise_during(&config, open_session(&config, &client_config, &first_dir)) => joined?,
         why = is_no_zookeeper(&config, &net) => return Err(why),
         why = stored::mistake_in_file(&config) => return Err(why),
     };
@@ -399,7 +399,12 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     }
 
     let net = net.protect(&config).map_err(to_start_error)?;
-    check_end_points(&config, &client, (id, &info)).await?;
+    while let Err(error) = check_end_points(&config, &client, id, &info).await {
+        if client.state().is_alive() {
+            return Err(error);
+        }
+        (client, events) = open_session(&config, &client_config, &first_dir).await?;
+    }
     info!("{}", power_cut_line(&config));
     let overrides = configs::load_topics(&client).await.map_err(to_start_error)?;
     unserved::check(&client, id, &overrides).await?;
@@ -531,6 +536,27 @@ async fn wait_until_started(
 
     warn_of_internal_topics(broker).await;
     Ok(())
+}
+
+/// Joins the cluster. A node with a voter does not give up, because the others may need its vote.
+async fn open_session(
+    config: &KafkaConfig,
+    client_config: &ClientConfig,
+    first_dir: &Path,
+) -> Result<(ZkClient, ZkEvents), StartError> {
+    let has_voter = config.node.as_ref().is_some_and(|node| node.controller.is_some());
+    let mut has_warned = false;
+    loop {
+        let joined = join_cluster(config, client_config, first_dir).await;
+        if joined.is_ok() || !has_voter {
+            return joined;
+        }
+
+        if !std::mem::replace(&mut has_warned, true) {
+            warn!("The quorum gives this node's broker no session; retrying");
+        }
+        tokio::time::sleep(connect::RETRY_PAUSE).await;
+    }
 }
 
 /// A session, after the former run's is closed and the chroot is there.

@@ -21,6 +21,9 @@ pub(crate) enum ConnectError {
 /// Time without an answer after which a warning names what the start is waiting for.
 const WARN_AFTER: Duration = Duration::from_secs(2);
 
+/// Pause after an attempt that has failed. Each refused login costs ZooKeeper two transactions.
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
 /// One attempt at a first session. `broker` decides how messages name the servers.
 pub(crate) async fn connect(
     config: &ClientConfig,

@@ -160,7 +160,7 @@ async fn read_registration(
 }
 
 /// Whether another process than this one answers at one of these addresses.
-pub(super) async fn is_running_elsewhere(points: &[EndPoint], own: &BrokerInfo) -> bool {
+async fn is_running_elsewhere(points: &[EndPoint], own: &BrokerInfo) -> bool {
     let is_own = |point: &EndPoint| {
         let mut own = own.end_points.iter();
         own.any(|own| (&own.host, own.port) == (&point.host, point.port))

@@ -1,8 +1,13 @@
 //! The registration of a broker in ZooKeeper. Mirrors KafkaZkClient.registerBroker.
 
-use broker_common::ids::BrokerEpoch;
+use std::time::Duration;
+
+use broker_cluster::dial::{Timeouts, dial};
+use broker_common::config::EndPoint;
+use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::zk::json::BrokerInfo;
 use broker_common::zk::{access, paths};
+use broker_service::service::Broker;
 use bytes::Bytes;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
@@ -49,4 +54,23 @@ pub async fn register(
 
     let stat = access::retry(|| client.exists(&path, false)).await?;
     Ok(stat.map_or(Registration::Ended, |stat| Registration::Done(BrokerEpoch(stat.czxid))))
+}
+
+/// Whether another process with this broker's id answers at a registration's `points`. An open port does not show that: another
+/// broker may have got the address of this one's former run.
+pub(super) async fn has_running_twin(
+    broker: &Broker,
+    points: &[EndPoint],
+    own: &BrokerInfo,
+) -> bool {
+    let config = broker.config().clone();
+    let point = points.iter().find(|point| point.name == config.inter_broker_listener);
+    let Some(point) = point.filter(|point| !own.end_points.contains(point)) else {
+        return false;
+    };
+
+    let id = BrokerId(broker.id);
+    let timeouts = Timeouts::of(Duration::from_secs(1));
+    let dialled = dial(id, &point.host, point.port, &config.peer_security, "broker.id", timeouts);
+    dialled.await.is_ok_and(|connection| connection.broker_id() == Some(broker.id))
 }

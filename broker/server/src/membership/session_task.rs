@@ -36,16 +36,15 @@ use tracing::{error, info, warn};
 use super::CONTROLLER;
 use super::acls::AclChanges;
 use super::configs::{Changes, reload, reload_topics};
-use super::connect::{close_at_stop, connect};
+use super::connect::{RETRY_PAUSE, close_at_stop, connect};
 use super::controller_requests::{answer_waiter, handle_request};
 use super::controller_watch::{self, DeadController};
 use super::election::{self, ElectionResult};
-use super::former_id::is_running_elsewhere;
 use super::groups::read_protocols;
 use super::lease_keeper;
 use super::lifecycle::{Lifecycle, Next, Obstacle, Seen};
-use super::registration::{Registration, register};
-use super::session::{Inbox, SessionEvent};
+use super::registration::{Registration, has_running_twin, register};
+use super::session::{self, Inbox, SessionEvent};
 use super::session_file::{self, Machine};
 use super::tokens::TokenChanges;
 
@@ -262,6 +261,7 @@ impl ClusterMembership {
                 }
                 Err(e) => warn!("{e}; retrying"),
             }
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
@@ -400,7 +400,7 @@ impl ClusterMembership {
     /// answers.
     async fn identify_id_owner(&self, data: &[u8], session: i64) -> Seen {
         let points = BrokerInfo::decode(data).map_or_else(|_| Vec::new(), |info| info.end_points);
-        let lives = is_running_elsewhere(&points, &self.info).await;
+        let lives = has_running_twin(&self.broker, &points, &self.info).await;
         let by = match points.first() {
             Some(point) => format!("by {}:{} (session 0x{session:x})", point.host, point.port),
             None => format!("by session 0x{session:x}"),

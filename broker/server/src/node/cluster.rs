@@ -19,6 +19,7 @@ use proto_security::tls::Connector;
 use tracing::warn;
 
 use super::{address, record};
+use crate::membership::connect::RETRY_PAUSE;
 use crate::start_error::{StartError, to_start_error};
 
 /// Time until the first line about a missing quorum, and between further ones.
@@ -34,22 +35,32 @@ pub(crate) async fn join(formatted: &FormattedNode) -> Result<KafkaConfig, Start
     let timeout = Duration::from_millis(timeout.into());
     let deadline = formatted.node.controller.is_none().then(|| Instant::now() + timeout);
 
+    let mut warned_at: Option<Instant> = None;
     loop {
         let client_config = client_config(&formatted.config).map_err(to_start_error)?;
         let tls = client_config.tls.clone();
         let (client, _events) = ZkClient::connect(client_config).map_err(to_start_error)?;
-        wait_for_quorum(formatted, &client, tls.as_deref(), deadline).await?;
+        let joined = match wait_for_quorum(formatted, &client, tls.as_deref(), deadline).await {
+            Ok(()) => join_in_session(formatted, &client, deadline).await,
+            Err(error) => Err(error),
+        };
 
-        let joined = join_in_session(formatted, &client, deadline).await;
-        let has_expired = !client.state().is_alive();
+        let is_retried = match client.state() {
+            // While a password changes node by node, the first voter that has the new one is needed for the next quorum.
+            States::AuthFailed => formatted.node.controller.is_some(),
+            state => !state.is_alive(),
+        };
         client.close().await;
-        match joined {
-            Ok(config) => return Ok(config),
-            Err(error) if has_expired && client.state() != States::AuthFailed => {
-                warn!("{error}; retrying");
-            }
-            Err(error) => return Err(error),
+        let error = match joined {
+            Err(error) if is_retried => error,
+            joined => return joined,
+        };
+
+        if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            warn!("{error}; retrying");
+            warned_at = Some(Instant::now());
         }
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 
@@ -103,7 +114,11 @@ async fn wait_for_quorum(
 
         // A voter logs such a peer itself, and may still get a quorum of the others.
         if formatted.node.controller.is_none() {
-            refuse_kafka_servers(formatted, tls).await?;
+            tokio::select! {
+                refused = refuse_kafka_servers(formatted, tls) => refused?,
+                // The search waits for each name, and the quorum may form without a slow one.
+                Ok(()) = client.wait_connected(WARNING_INTERVAL) => return Ok(()),
+            }
         }
 
         let remedy = address::describe_loopback(formatted).await;

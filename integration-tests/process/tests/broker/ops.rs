@@ -207,7 +207,9 @@ fn listener_of_another_broker_is_refused() {
 
     let address = format!("127.0.0.1:{}", first.port.number());
     let advertised = format!("advertised.listeners=PLAINTEXT://{address}");
-    let other = command(&dir.path().join("9"), &zk, &[local, &advertised, "broker.id=9"]);
+    let short_session = "zookeeper.session.timeout.ms=4000";
+    let other =
+        command(&dir.path().join("9"), &zk, &[local, &advertised, "broker.id=9", short_session]);
     let error = refusal(other);
     let java = format!(
         "line 5: advertised.listeners: requirement failed: Configured end points {address} in \

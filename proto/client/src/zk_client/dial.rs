@@ -10,10 +10,14 @@ use proto_runtime::net::names::ipv4_first;
 use proto_runtime::net::resolver;
 use proto_security::tls::{Connector, Stream};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
 use super::handle::{random_seed, shuffle};
 use crate::four_letter::{self, Limits};
+
+/// Time after which a name counts as slow. The resolver gives a name's last address sooner.
+const SLOW_NAME_WAIT: Duration = Duration::from_millis(300);
 
 /// A server and where it is at the moment.
 pub(super) struct Found {
@@ -23,10 +27,34 @@ pub(super) struct Found {
 
 /// Looks up a server, for each connection, since servers move. A name may stand for several servers: their order is
 /// random.
-pub(super) async fn look_up(server: Server) -> io::Result<Found> {
+async fn look_up(server: Server) -> io::Result<Found> {
     let addresses = resolver::look_up(&server.host, server.port).await?;
     let addresses = shuffle_ipv4_first(addresses, random_seed());
     Ok(Found { server, addresses })
+}
+
+/// Looks up one of `all` servers, and gives up on a slow name if another server has an address. The lookup continues, so a
+/// later turn of this server finds its answer.
+pub(super) async fn look_up_among(server: Server, all: Vec<Server>) -> io::Result<Found> {
+    let has_quicker_name = async {
+        sleep(SLOW_NAME_WAIT).await;
+        let others = all.iter().filter(|other| other.host != server.host);
+        let mut lookups: JoinSet<_> = others.cloned().map(look_up).collect();
+        while let Some(found) = lookups.join_next().await {
+            if matches!(found, Ok(Ok(_))) {
+                return true;
+            }
+        }
+        false
+    };
+
+    tokio::select! {
+        biased;
+        found = look_up(server.clone()) => found,
+        true = has_quicker_name => {
+            Err(io::Error::new(io::ErrorKind::TimedOut, "the name server has not answered yet"))
+        }
+    }
 }
 
 /// Connects to the first address that answers. The caller limits the time.

@@ -23,7 +23,7 @@ use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::dial::{Found, dial, is_read_write, look_up};
+use super::dial::{Found, dial, is_read_write, look_up_among};
 use super::kerberos_login::KerberosLogin;
 use super::reach::ConnectHistory;
 
@@ -469,7 +469,8 @@ impl Task {
                     self.answered = false;
                     self.host.clone_from(&server.host);
                     self.session.on_lookup_started();
-                    self.connection = Connection::LookingUp(Box::pin(look_up(server)));
+                    let lookup = look_up_among(server, self.session.servers().into());
+                    self.connection = Connection::LookingUp(Box::pin(lookup));
                 }
                 Event::HangUp => {
                     if let Connection::AwaitingTicket(_) = self.connection {

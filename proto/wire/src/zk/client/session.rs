@@ -130,6 +130,10 @@ impl Session {
         self.states
     }
 
+    pub fn servers(&self) -> &[Server] {
+        &self.config.servers
+    }
+
     /// Id 0 until a server gave one.
     pub fn credentials(&self) -> &Credentials {
         &self.credentials

@@ -4,6 +4,7 @@
 //! [`driver`] carries the plan out.
 #![warn(clippy::match_bool)]
 
+pub mod added_volume;
 pub mod claim;
 pub mod driver;
 pub mod host;

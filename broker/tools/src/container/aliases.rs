@@ -2,7 +2,7 @@
 
 use proto_container::{Host, Result, Variables, refuse};
 
-use super::folders::has_data;
+use super::folders::{CONFLUENT, has_data};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Family {
@@ -182,9 +182,13 @@ fn rename(variables: &mut Variables, names: &[(&str, &str)]) {
 }
 
 pub(super) fn resolve_debezium(variables: &mut Variables, host: &dyn Host) {
-    // That image overwrites these two, so its data is where they have no effect.
+    // That image overwrites these two, so its data is where they have no effect. Only ours has used Confluent's folder, and
+    // the owner then needs a variable that chooses.
     variables.remove("KAFKA_BROKER_ID");
-    variables.remove("KAFKA_LOG_DIRS");
+    let names_data = variables.get("KAFKA_LOG_DIRS").is_some_and(|named| has_data(host, named));
+    if !(names_data && has_data(host, CONFLUENT)) {
+        variables.remove("KAFKA_LOG_DIRS");
+    }
     rename(variables, &OF_DEBEZIUM);
 
     let linked = variables.linked_address("ZOOKEEPER", 2181).map(str::to_owned);

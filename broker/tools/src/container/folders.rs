@@ -1,13 +1,14 @@
 //! The choice of `log.dirs`: existing data decides, then the volumes.
 
 use proto::kafka::broker_file::BrokerFile;
+use proto_container::added_volume::{self, AfterDown, Relocation};
 use proto_container::{Host, Result};
 
 use super::aliases::Family;
 use super::config::Config;
 use super::former::{self, Cluster};
 
-const CONFLUENT: &str = "/var/lib/kafka/data";
+pub(super) const CONFLUENT: &str = "/var/lib/kafka/data";
 const BITNAMI: &str = "/bitnami/kafka/data";
 /// The folder of Apache's image without variables, and of confluent-local.
 const COMBINED: &str = "/tmp/kraft-combined-logs";
@@ -33,6 +34,7 @@ pub(super) fn choose(
             config.settings.retain(|key| key != "log.dir");
         }
         if let Some(folder) = choose_default(config, family, cluster, host)? {
+            refuse_unused_volume(&folder, config, family, cluster, host)?;
             config.settings.set("log.dirs", folder);
         }
     }
@@ -53,6 +55,28 @@ pub(super) fn choose(
         }));
     }
     Ok(folders)
+}
+
+/// Ends the start if `chosen` is on an anonymous volume, and a first start would choose a volume of the user.
+fn refuse_unused_volume(
+    chosen: &str,
+    config: &Config,
+    family: Family,
+    cluster: &Cluster,
+    host: &dyn Host,
+) -> Result<()> {
+    let later = AfterDown(host);
+    if !later.loses(chosen) {
+        return Ok(());
+    }
+
+    let fresh = choose_default(config, family, cluster, &later)?;
+    let fresh = fresh.as_deref().or(config.get("log.dir"));
+    let Some(mounted) = fresh.filter(|folder| host.is_on_volume(folder)) else {
+        return Ok(());
+    };
+    let data = Relocation { variable: "KAFKA_LOG_DIRS", from: chosen, to: mounted };
+    Err(added_volume::describe(host, "meta.properties", &data, None))
 }
 
 /// Returns the folders with data that no running broker uses, among those of all images.

@@ -465,3 +465,33 @@ fn edited_sample_does_not_give_a_node_a_zookeeper() {
     assert_keys(ALONE, &host, "process.roles=broker,controller zookeeper.connect num.partitions");
     assert_keys("", &host, "process.roles num.partitions=2");
 }
+
+#[test]
+fn added_volume_ends_the_start_until_a_variable_chooses() {
+    const ANONYMOUS: &str = "/var/lib/kafka/data";
+    let used = || {
+        let host = FakeHost::default().with_anonymous_volume(ANONYMOUS);
+        host.with_file(&format!("{ANONYMOUS}/meta.properties"), "")
+    };
+    assert_eq!(start("", &used().with_volume("/secrets")).plan.data_folders, [ANONYMOUS]);
+
+    for (lines, volume, folder) in [
+        ("KAFKA_CFG_BROKER_ID=1\n", "/bitnami/kafka", "/bitnami/kafka/data"),
+        ("", "/kafka", "/kafka/kafka-logs-box"),
+        ("ZOOKEEPER_CONNECT=z\nNODE_ID=2\n", "/kafka/data", "/kafka/data/2"),
+        ("KAFKA_LOG_DIR=/d\n", "/d", "/d"),
+        (ALONE, "/tmp/kraft-combined-logs", "/tmp/kraft-combined-logs"),
+    ] {
+        let host = used().with_volume(volume);
+        let refusal = map(variables(lines), &host).err().unwrap().0;
+        assert!(refusal.contains(&format!("cp -aT {ANONYMOUS} {folder} ")), "{refusal}");
+
+        let host = host.with_file(&format!("{folder}/meta.properties"), "");
+        let refusal = map(variables(lines), &host).err().unwrap().0;
+        assert!(refusal.ends_with("has data too: name the right folder in KAFKA_LOG_DIRS."));
+        for named in [ANONYMOUS, folder] {
+            let lines = format!("{lines}KAFKA_LOG_DIRS={named}");
+            assert_eq!(start(&lines, &host).plan.data_folders, [named], "{lines}");
+        }
+    }
+}

@@ -1,5 +1,6 @@
 //! The choice of `dataDir` and `dataLogDir`: existing data decides, then the volumes.
 
+use proto_container::added_volume::{self, AfterDown, Relocation};
 use proto_container::mounts::Storage;
 use proto_container::{Host, Result, Settings, refuse};
 
@@ -29,12 +30,65 @@ fn has_files(host: &dyn Host, folder: &str, prefix: &str) -> bool {
     names.iter().any(|name| name.starts_with(prefix))
 }
 
+struct Folders {
+    data: String,
+    /// `None`: the logs are in `data`.
+    logs: Option<String>,
+}
+
+impl Folders {
+    fn log_dir(&self) -> &str {
+        self.logs.as_ref().unwrap_or(&self.data)
+    }
+}
+
 pub(super) fn choose(
     settings: &mut Settings,
     host: &dyn Host,
     family: Family,
     notes: &mut Vec<String>,
 ) -> Result<()> {
+    let chosen = choose_folders(settings, host, family, notes)?;
+    refuse_unused_volume(&chosen, settings, host, family)?;
+
+    match chosen.logs {
+        Some(logs) => settings.set("dataLogDir", logs),
+        None => settings.retain(|key| key != "dataLogDir"),
+    }
+    settings.set("dataDir", chosen.data);
+    Ok(())
+}
+
+/// Ends the start if no variable names the data on an anonymous volume, and a first start would choose a volume of the user.
+fn refuse_unused_volume(
+    chosen: &Folders,
+    settings: &Settings,
+    host: &dyn Host,
+    family: Family,
+) -> Result<()> {
+    let later = AfterDown(host);
+    if settings.get("dataDir") == Some(chosen.data.as_str()) || !later.loses(&chosen.data) {
+        return Ok(());
+    }
+    let fresh = choose_folders(settings, &later, family, &mut Vec::new())?;
+    if !host.is_on_volume(&fresh.data) {
+        return Ok(());
+    }
+
+    // Logs that lie next to the snapshots are copied with them, and the server refuses a second folder then.
+    let has_one_folder = chosen.log_dir() == chosen.data;
+    let to = if has_one_folder { fresh.data.as_str() } else { fresh.log_dir() };
+    let logs = Relocation { variable: "ZOO_DATA_LOG_DIR", from: chosen.log_dir(), to };
+    let data = Relocation { variable: "ZOO_DATA_DIR", from: &chosen.data, to: &fresh.data };
+    Err(added_volume::describe(host, "version-2", &data, Some(&logs)))
+}
+
+fn choose_folders(
+    settings: &Settings,
+    host: &dyn Host,
+    family: Family,
+    notes: &mut Vec<String>,
+) -> Result<Folders> {
     let named = settings.get("dataDir").map(str::to_owned);
     let data = choose_data_dir(host, named, family, notes)?;
     // Confluent's image has no variable for this folder either, and users set one.
@@ -44,21 +98,17 @@ pub(super) fn choose(
             && (has_files(host, CONFLUENT_LOGS, "log.") && data == CONFLUENT
                 || host.is_on_volume(&data) && !host.is_on_volume(named))
     };
-    if let Some(named) = settings.get("dataLogDir").filter(|it| is_overruled(it)) {
+    let mut logs = settings.get("dataLogDir");
+    if let Some(named) = logs.take_if(|it| is_overruled(it)) {
         notes.push(format!(
             "{named} is not used, as in the image that the variables are written for."
         ));
-        settings.retain(|key| key != "dataLogDir");
     }
 
-    if settings.get("dataLogDir").is_none() {
-        if let Some(folder) = choose_log_dir(host, &data, notes)? {
-            settings.set("dataLogDir", folder);
-        }
+    if logs.is_none() {
+        logs = choose_log_dir(host, &data, notes)?;
     }
-
-    settings.set("dataDir", data);
-    Ok(())
+    Ok(Folders { data, logs: logs.map(str::to_owned) })
 }
 
 fn choose_data_dir(

@@ -202,3 +202,25 @@ fn logins_come_from_variables_or_the_mounted_jaas_file() {
     assert_eq!(plan.text_of("jaas.conf").unwrap(), text);
     assert!(plan.text_of("java.env").unwrap().contains("CLIENT_JVMFLAGS"));
 }
+
+#[test]
+fn added_volume_ends_the_start_until_a_variable_chooses() {
+    let used = || {
+        bare().with_file("/data/version-2/snapshot.0", "").with_file("/datalog/version-2/log.1", "")
+    };
+    assert_file("", &used().with_volume("/secrets"), "dataDir=/data dataLogDir=/datalog");
+
+    let host = used().with_volume("/zookeeper");
+    let sentence = refusal("", &host);
+    for part in [
+        "cp -aT /data /zookeeper/data ",
+        "cp -aT /datalog /zookeeper/txns ",
+        "ZOO_DATA_DIR=/zookeeper/data and ZOO_DATA_LOG_DIR=/zookeeper/txns",
+    ] {
+        assert!(sentence.contains(part), "{sentence}");
+    }
+    assert_file("ZOO_DATA_DIR=/data", &host, "dataDir=/data dataLogDir=/datalog");
+
+    let sentence = refusal("", &host.with_file("/zookeeper/txns/version-2/log.9", ""));
+    assert!(sentence.contains("/zookeeper/txns has data too") && !sentence.contains("cp "));
+}

@@ -7,6 +7,7 @@
     reason = "a test: starts real processes, prints its progress"
 )]
 
+mod added_volume;
 mod compose;
 mod docker;
 mod dockerfile;

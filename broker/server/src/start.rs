@@ -461,6 +461,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     }
 
     acls::load(&broker, &client).await?;
+    broker.voters_guard.load(&client, &of_file).await.map_err(to_start_error)?;
     let settings = crate::membership::groups::load_settings(&client, &broker).await;
     settings.map_err(to_start_error)?;
     tokens::load(&broker, &client).await.map_err(to_start_error)?;

@@ -2,7 +2,7 @@
 //! cluster's keys from the records, and tools the voters.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use proto::java::properties::Properties;
@@ -42,6 +42,9 @@ pub struct ControllerRecord {
     pub port: u16,
     /// those of [`cluster_keys`] that the file sets
     pub config: BTreeMap<String, String>,
+    /// `super.users`, if the file names an authorizer that refuses requests
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub super_users: Option<BTreeSet<String>>,
 }
 
 impl ControllerRecord {
@@ -49,10 +52,15 @@ impl ControllerRecord {
     pub fn new(config: &KafkaConfig, node: &Node) -> Option<Self> {
         let own = node.voters.iter().find(|voter| voter.id == node.id)?;
         let Address { host, port } = own.address.clone();
+        let rules = config.access.as_ref().filter(|rules| !rules.is_dry_run);
+        let super_users =
+            rules.map(|rules| rules.super_users.iter().map(ToString::to_string).collect());
+
         let entry =
             |name: &str| Some((name.to_owned(), config.settings.own_text(name)?.to_owned()));
         let config = cluster_keys().into_iter().filter_map(entry).collect();
-        Some(Self { id: node.id, listener: node.listener_name.clone(), host, port, config })
+        let listener = node.listener_name.clone();
+        Some(Self { id: node.id, listener, host, port, config, super_users })
     }
 
     pub fn encode(&self) -> Vec<u8> {
@@ -88,6 +96,12 @@ pub async fn read_records(client: &ZkClient) -> Result<Vec<ControllerRecord>, Re
         records.insert((Reverse(stat.mzxid), name), record);
     }
     Ok(records.into_values().collect())
+}
+
+/// Returns the super users that all voters have in common, or `None` if a voter names no authorizer.
+pub fn common_super_users(records: Vec<ControllerRecord>) -> Option<BTreeSet<String>> {
+    let lists: Option<Vec<_>> = records.into_iter().map(|record| record.super_users).collect();
+    lists?.into_iter().reduce(|common, users| &common & &users)
 }
 
 /// Returns the configuration of a node that is only a broker, with the keys of the controllers' files. Any other broker

@@ -151,7 +151,7 @@ async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Er
         default.unwrap_or_else(|_| before.settings.dynamic_default().clone()),
         own.unwrap_or_else(|_| before.settings.dynamic_broker().clone()),
     ];
-    let of_files = reload_controllers(client, &before).await?;
+    let of_files = reload_controllers(client, broker, &before).await?;
     let next = with_dynamic(of_files.as_ref().unwrap_or(&before), layers);
     for line in next.settings.deferred_change_notes(&before.settings) {
         info!("{line}");
@@ -170,9 +170,14 @@ async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Er
 /// Returns the configuration with the current keys of the controllers' files, or `None` if the former ones stay.
 async fn reload_controllers(
     client: &ZkClient,
+    broker: &Broker,
     before: &KafkaConfig,
 ) -> Result<Option<KafkaConfig>, Error> {
-    let next = match controllers::adopt_keys(client, before).await {
+    let adopted = async {
+        broker.voters_guard.load(client, before).await?;
+        controllers::adopt_keys(client, before).await
+    };
+    let next = match adopted.await {
         Ok(Some(next)) if next.cluster_texts() != before.cluster_texts() => next,
         Ok(_) => return Ok(None),
         Err(RecordError::Client(error)) => return Err(error),

@@ -19,7 +19,9 @@ pub(super) async fn publish(formatted: &FormattedNode, client: &ZkClient) -> Res
     let data = record.encode();
 
     let stored = access::get(client, &path, false).await?;
-    let changes_keys = stored.is_some() || !record.config.is_empty();
+    // Even the first record of a voter without any key matters: that voter names no authorizer.
+    let has_brokers = !access::children(client, paths::BROKER_IDS, false).await?.is_empty();
+    let changes_keys = has_brokers || stored.is_some() || !record.config.is_empty();
     let write = match stored {
         Some((stored, _)) if stored == data => return Ok(()),
         Some(_) => Op::SetData { path, data: Some(data.into()), version: -1 },

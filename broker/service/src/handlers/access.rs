@@ -1,12 +1,11 @@
-//! Permissions of clients, as handlers ask for them. Without an authorizer each question costs one branch. Mirrors
-//! kafka.server.AuthHelper, and the log lines of AclAuthorizer.
+//! Permissions of clients, as handlers ask for them. Mirrors kafka.server.AuthHelper, and the log lines of AclAuthorizer.
 
 use std::collections::HashMap;
 
 use broker_common::security::{
     Bootstrap, Operation, Operations, Resource, ResourceType, grant_advice,
 };
-use proto::kafka::Str;
+use proto::kafka::{ApiKey, Str};
 use tracing::{Level, debug, enabled, info, warn};
 
 use super::Call;
@@ -21,7 +20,7 @@ const PLAINTEXT: i16 = 0;
 /// Names in one request whose refusals are logged.
 const MAX_LOGGED_NAMES: usize = 1000;
 
-/// Names that the client may not use. Empty without an authorizer.
+/// Names that the client may not use.
 #[derive(Debug, Default)]
 pub(super) struct DeniedNames(HashMap<Str, usize>);
 
@@ -31,7 +30,36 @@ impl DeniedNames {
     }
 }
 
+/// Whether a broker of KRaft forwards this change to the controller (KafkaApis.maybeForwardToController).
+fn is_judged_by_controller(key: ApiKey) -> bool {
+    matches!(
+        key,
+        ApiKey::CreateTopics
+            | ApiKey::DeleteTopics
+            | ApiKey::CreatePartitions
+            | ApiKey::AlterConfigs
+            | ApiKey::IncrementalAlterConfigs
+            | ApiKey::CreateAcls
+            | ApiKey::DeleteAcls
+            | ApiKey::ElectLeaders
+            | ApiKey::AlterPartitionReassignments
+            | ApiKey::AlterClientQuotas
+            | ApiKey::AlterUserScramCredentials
+            | ApiKey::CreateDelegationToken
+            | ApiKey::UpdateFeatures
+    )
+}
+
 impl Call {
+    /// Whether the voters' authorizer lets this client change the metadata through a broker that has none.
+    pub(super) fn may_change_metadata(&self) -> bool {
+        self.broker.voters_guard.admits(&self.peer.principal)
+    }
+
+    fn is_allowed_without_authorizer(&self) -> bool {
+        !is_judged_by_controller(self.api_key) || self.may_change_metadata()
+    }
+
     /// True when the client may use the operation on the resource. A refusal is logged.
     pub(super) fn authorize(
         &self,
@@ -40,7 +68,7 @@ impl Call {
         name: &str,
     ) -> bool {
         let Some(control) = &self.broker.access else {
-            return true;
+            return self.is_allowed_without_authorizer();
         };
         let is_allowed = self.allowed_operations(control, resource_type, name).contains(operation);
         if is_allowed {
@@ -58,9 +86,12 @@ impl Call {
         resource_type: ResourceType,
         name: &str,
     ) -> bool {
-        self.broker.access.as_ref().is_none_or(|control| {
-            self.allowed_operations(control, resource_type, name).contains(operation)
-        })
+        match &self.broker.access {
+            Some(control) => {
+                self.allowed_operations(control, resource_type, name).contains(operation)
+            }
+            None => self.is_allowed_without_authorizer(),
+        }
     }
 
     pub(super) fn is_allowed_on_cluster(&self, operation: Operation) -> bool {
@@ -104,6 +135,9 @@ impl Call {
     ) -> DeniedNames {
         let mut denied = DeniedNames::default();
         let Some(control) = &self.broker.access else {
+            if !self.is_allowed_without_authorizer() {
+                denied.0.extend(names.into_iter().map(|name| (name.clone(), 1)));
+            }
             return denied;
         };
 

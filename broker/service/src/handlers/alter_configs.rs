@@ -214,7 +214,10 @@ async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
     }
 
     let operation = security::Operation::AlterConfigs;
-    check_allowed(call, operation, change.kind, change.name)?;
+    // The levels of loggers are no metadata, so the voters do not judge them.
+    if change.kind != BROKER_LOGGER || call.broker.access.is_some() {
+        check_allowed(call, operation, change.kind, change.name)?;
+    }
     let Replacement { entity, before, configs } = match change.kind {
         TOPIC => new_topic_config(call, change).await?,
         BROKER => new_broker_config(call, change).await?,

@@ -18,12 +18,14 @@ use proto::kafka::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+use proto::kafka::types::Tags;
 use proto::kafka::{ErrorCode, Str};
 use proto_page::inquiry::Inquiry;
 use proto_runtime::logging::without_hidden;
 use proto_status::findings::certificates::clients_to_tags;
 use proto_status::findings::damage::{Action, DirStatus, Question};
 use proto_status::findings::forecast::Forecast;
+use proto_status::findings::problems;
 use tracing::warn;
 
 use super::{Call, Handled, recover_orders};
@@ -94,10 +96,14 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
             }
             result
         });
-        let clients = has_tags.then(|| call.broker.metrics.listeners.client_days_left());
+        let mut unknown_tags = Tags::default();
+        if has_tags {
+            unknown_tags = clients_to_tags(call.broker.metrics.listeners.client_days_left());
+            problems::add_to_tags(&call.broker.problems(), &mut unknown_tags);
+        }
         call.answer(&DescribeLogDirsResponse {
             results: results.collect(),
-            unknown_tags: clients.map(clients_to_tags).unwrap_or_default(),
+            unknown_tags,
             ..DescribeLogDirsResponse::default()
         })
     })
@@ -192,7 +198,11 @@ pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled 
         }
 
         if let Some(id) = Extension::Unregister.read(&request.unknown_tags) {
-            let code = members::unregister(&call.broker, id).await.err().unwrap_or(ErrorCode::NONE);
+            let code = if call.may_change_metadata() {
+                members::unregister(&call.broker, id).await.err().unwrap_or(ErrorCode::NONE)
+            } else {
+                ErrorCode::CLUSTER_AUTHORIZATION_FAILED
+            };
             let unknown_tags = Extension::Unregister.to_tags(&[code.0.to_string()]);
             return call
                 .answer(&AlterReplicaLogDirsResponse { unknown_tags, ..Default::default() });

@@ -129,7 +129,8 @@ fn topics_to_create(
         return Vec::new();
     };
 
-    let enabled = call.broker.config().auto_create_topics_enable;
+    // If the controller of KRaft refuses a creation, the client only learns that the topic is unknown.
+    let enabled = call.broker.config().auto_create_topics_enable && call.may_change_metadata();
     let names = asked.iter().filter_map(|topic| topic.name.clone());
     let unknown = names.filter(|name| image.topic(name).is_none());
     let unknown: HashSet<Str> = unknown

@@ -45,6 +45,7 @@ fn find_forbidden(call: &Call, order: &Order) -> Option<String> {
     let topic = order.topic();
     let may = |operation| call.authorize(operation, ResourceType::Topic, topic);
     match order {
+        _ if !call.may_change_metadata() => Some(format!("change topic {topic}")),
         Order::Elect { .. } | Order::EnsureLog { .. } => None,
         _ if !may(Operation::Delete) => Some(format!("delete topic {topic}")),
         Order::Recreate { .. } | Order::RestoreOffsets { .. } if !may(Operation::Create) => {

@@ -37,6 +37,7 @@ use proto::kafka::{ErrorCode, Str};
 use proto::sasl::scram::{Mechanism, ScramCredential};
 use proto_page::curves::Curves;
 use proto_security::tls::{Acceptor, Connector};
+use proto_status::findings::problems::Problem;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tracing::warn;
 
@@ -49,14 +50,16 @@ use super::share::LazyShares;
 use super::shared_lease::SharedLease;
 use super::stored_settings::StoredSettings;
 use super::token_store::TokenStore;
+use super::voters_guard::VotersGuard;
 use crate::latch::Latch;
 
 pub struct Broker {
     pub id: i32,
     pub cluster_id: String,
     config: ArcSwap<KafkaConfig>,
-    /// `None`: all clients may do everything
+    /// `None`: all clients may do everything that `voters_guard` admits
     pub access: Option<AccessControl>,
+    pub voters_guard: VotersGuard,
     /// notified at every change of `config`
     reconfigured: watch::Sender<()>,
     topic_overrides: ArcSwap<SharedMap<String, TopicOverrides>>,
@@ -142,6 +145,7 @@ impl Broker {
             quotas: initial_quotas(&config),
             group_support: GroupSupport::new(&config),
             access: config.access.as_ref().map(AccessControl::new),
+            voters_guard: VotersGuard::default(),
             scram_users: Mutex::default(),
             catch_up: CatchUp::new(),
             members: ArcSwap::default(),
@@ -340,6 +344,11 @@ impl Broker {
     pub fn set_epoch(&self, epoch: BrokerEpoch) {
         self.epoch.store(epoch.get(), Ordering::Release);
         self.registered.open();
+    }
+
+    /// Returns the problems that the doctor can learn only from this process.
+    pub(crate) fn problems(&self) -> Vec<Problem> {
+        Vec::from_iter(self.voters_guard.is_active().then_some(Problem::MissingAuthorizer))
     }
 
     /// Whether this broker believes to be the controller.

@@ -52,6 +52,7 @@ pub(crate) mod shared_lease;
 pub mod stored_settings;
 mod token_store;
 mod txn;
+mod voters_guard;
 
 pub use access_control::AccessControl;
 pub use broker::Broker;

@@ -28,6 +28,7 @@ use proto_status::doctor::zookeeper::is_open;
 use proto_status::findings::certificates::clients_from_tags;
 use proto_status::findings::damage::DirStatus;
 use proto_status::findings::forecast::Forecast;
+use proto_status::findings::problems;
 
 use super::checks::{differences, settings};
 
@@ -205,6 +206,7 @@ async fn probe_brokers(cluster: &mut Cluster, kafka: &mut Kafka) {
         let dirs = answer.results.iter().map(|dir| log_dir(*id, dir));
         kafka.log_dirs.extend(dirs);
         kafka.ending_clients.extend(clients_from_tags(&answer.unknown_tags));
+        kafka.problems.insert(*id, problems::from_tags(&answer.unknown_tags));
     }
 }
 

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::findings::backups::LastBackup;
 use crate::findings::certificates::ClientDays;
 use crate::findings::forecast::Forecast;
+use crate::findings::problems::Problem;
 pub use crate::tool::{ConfigFile, Kind};
 
 pub const HOUR_MS: i64 = 3_600_000;
@@ -345,6 +346,8 @@ pub struct Kafka {
     pub new_protocol_groups: Vec<String>,
     /// clients whose certificates end soon
     pub ending_clients: Vec<ClientDays>,
+    /// problems that the brokers report themselves, by broker
+    pub problems: BTreeMap<i32, Vec<Problem>>,
     /// the ACLs do not allow the doctor to describe the cluster, or these topics
     pub is_cluster_forbidden: bool,
     pub forbidden_topics: BTreeSet<String>,

@@ -9,6 +9,7 @@ pub mod group_protocols;
 pub mod notifications;
 mod place;
 pub mod placement;
+pub mod problems;
 pub mod rules;
 mod subject;
 

@@ -53,3 +53,8 @@ pub(super) fn check_client_certificates(facts: &Facts) -> Vec<Finding> {
         facts.kafka().and_then(|kafka| client_finding(kafka.ending_clients.clone(), command)),
     )
 }
+
+pub(super) fn check_reported_problems(facts: &Facts) -> Vec<Finding> {
+    let reported = facts.kafka().into_iter().flat_map(|kafka| &kafka.problems);
+    reported.flat_map(|(id, all)| all.iter().map(|problem| problem.to_finding(*id))).collect()
+}

@@ -22,6 +22,7 @@ pub(super) const CHECKS: &[Check] = &[
     damage::check_damage,
     storage::check_open_files,
     access::check_rights,
+    access::check_reported_problems,
     access::check_client_certificates,
     brokers::check_session_timeout,
     brokers::check_lease_without_quorum,

@@ -3,6 +3,7 @@
 use proto_runtime::process::clock::now_ms;
 use proto_status::findings::backups::LastBackup;
 use proto_status::findings::damage::{DirStatus, Range, RangeState};
+use proto_status::findings::problems::Problem;
 
 use super::*;
 
@@ -36,6 +37,11 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
                 Some(LastBackup { age_ms: 3 << 26, missed_interval_ms: Some(1 << 26) })
         },
         "have stopped",
+    ),
+    (
+        "authorizer",
+        |f| kafka(f).problems = [(2, vec![Problem::MissingAuthorizer])].into(),
+        "broker 2 does not",
     ),
     ("client-cert", |f| kafka(f).ending_clients = vec![(-1, "CN=a".into())], "CN=a has expired"),
     (

@@ -41,6 +41,8 @@ tags! {
     SCRUB = 10_041 in DescribeLogDirs;
     /// The voters of a node's quorum, for `kafka-metadata-quorum`.
     QUORUM = 10_060 in DescribeLogDirs;
+    /// The problems that only the running broker knows, for the doctor.
+    PROBLEMS = 10_061 in DescribeLogDirs;
     /// The assigned state of a partition has eligible replicas, so its leader must not commit.
     ASSIGNED_ELIGIBLE = 10_070 in LeaderAndIsr;
     /// The state that answers a change of the ISR has eligible replicas.

@@ -1,0 +1,45 @@
+//! Problems that only a running broker knows. It adds them to its answer to DescribeLogDirs, as a line of JSON each.
+
+use proto::kafka::extensions::tags;
+use proto::kafka::types::{TaggedField, Tags};
+use serde::{Deserialize, Serialize};
+
+use super::{Finding, Rule};
+
+pub const AUTHORIZER_LINE: &str =
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Problem {
+    /// All voters name an authorizer, and the broker's file does not.
+    MissingAuthorizer,
+}
+
+impl Problem {
+    pub fn to_finding(&self, broker: i32) -> Finding {
+        match self {
+            Self::MissingAuthorizer => Rule::Authorizer.warning(
+                format!(
+                    "all controllers name an authorizer and broker {broker} does not, so all clients may read and write its \
+                     records, and only super users may change topics there"
+                ),
+                format!("add {AUTHORIZER_LINE} and the controllers' super.users to its file, and restart it"),
+            ),
+        }
+    }
+}
+
+pub fn add_to_tags(problems: &[Problem], tags: &mut Tags) {
+    if !problems.is_empty() {
+        let lines = Vec::from_iter(problems.iter().flat_map(serde_json::to_string));
+        tags.insert(TaggedField { tag: tags::PROBLEMS, data: lines.join("\n").into() });
+    }
+}
+
+/// Leaves out the problems that only a later version knows.
+pub fn from_tags(tags: &Tags) -> Vec<Problem> {
+    let fields = tags.as_slice().iter().filter(|field| field.tag == tags::PROBLEMS);
+    let lines = fields.flat_map(|field| field.data.split(|byte| *byte == b'\n'));
+    lines.flat_map(serde_json::from_slice).collect()
+}

@@ -2,7 +2,7 @@
 //! /config, and in force when the notification comes round. Mirrors ZkAdminManager.alterConfigs
 //! and incrementalAlterConfigs.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use broker_common::config::def::{Key, Kind, Status, Update, Value};
 use broker_common::config::{
@@ -16,6 +16,7 @@ use proto::kafka::messages::{alter_configs as whole, incremental_alter_configs a
 use proto::kafka::{ErrorCode, Refusal, Str};
 
 use super::describe_configs::{BROKER, BROKER_LOGGER, TOPIC, check_allowed};
+use super::reload_stores::reload_stores;
 use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics::{self, code_and_message};
@@ -178,7 +179,7 @@ fn parse_incremental_change(
     }
 }
 
-fn invalid_request(why: impl Into<Str>) -> Refusal {
+pub(super) fn invalid_request(why: impl Into<Str>) -> Refusal {
     Refusal::new(ErrorCode::INVALID_REQUEST, why)
 }
 
@@ -286,7 +287,7 @@ async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<Replaceme
     configs.retain(|name, _| !stored::is_ignored(name));
     apply(&change.steps, &mut configs, keys::broker_key)?;
     check_dynamic(call, change.name.is_empty(), &configs)?;
-    reload_stores(call, change).await?;
+    reload_stores(call, change.name, change.steps.iter().map(|step| step.name).collect()).await?;
 
     let config = call.broker.config();
     for step in change.steps.iter().filter(|s| stored::is_password(s.name)) {
@@ -297,28 +298,6 @@ async fn new_broker_config(call: &Call, change: &Change<'_>) -> Result<Replaceme
         }
     }
     Ok(Replacement { entity, before, configs })
-}
-
-/// Reads the stores of each listener whose store the request names. Scripts send the location that is in force, and take
-/// the answer as proof that the new files count.
-async fn reload_stores(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
-    let listeners = change.steps.iter().filter_map(|step| {
-        let (listener, key) = step.name.strip_prefix("listener.name.")?.split_once('.')?;
-        let is_store = ["ssl.keystore.location", "ssl.truststore.location"].contains(&key);
-        is_store.then(|| listener.to_owned())
-    });
-    for listener in listeners.collect::<BTreeSet<String>>() {
-        let broker = call.broker.clone();
-        let read = tokio::task::spawn_blocking(move || broker.reload_stores(&listener)).await;
-        let read = read.map(|read| read.map_err(|error| error.to_string()));
-        read.unwrap_or_else(|error| Err(error.to_string())).map_err(|why| {
-            invalid_request(format!(
-                "Invalid config value for resource ConfigResource(type=BROKER, name='{}'): {why}",
-                change.name
-            ))
-        })?;
-    }
-    Ok(())
 }
 
 /// Levels of loggers (KIP-412), which last until the broker ends. All steps or none.

@@ -57,6 +57,7 @@ mod reassignments;
 mod records;
 mod recover_orders;
 mod refusals;
+mod reload_stores;
 mod sasl;
 mod share;
 mod side_by_side;

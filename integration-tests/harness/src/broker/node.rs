@@ -103,11 +103,17 @@ impl NodeConfig {
     /// Starts the node with an empty log, and waits for nothing.
     #[track_caller]
     pub fn spawn(&self) -> Process {
+        self.spawn_with(&[])
+    }
+
+    /// Starts the node with environment variables, and waits for nothing.
+    #[track_caller]
+    pub fn spawn_with(&self, env: &[(&str, &Path)]) -> Process {
         let log = self.dir.join("kafkaServer.out");
         std::fs::write(&log, "").expect("the log can be emptied");
 
         let mut command = Command::new(binary("broker"));
-        command.arg(self.file()).env_remove("LOG_DIR");
+        command.arg(self.file()).env_remove("LOG_DIR").envs(env.iter().copied());
         Process::spawn(&format!("node {}", self.id), command, &log)
     }
 

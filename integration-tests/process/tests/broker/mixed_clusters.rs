@@ -13,7 +13,7 @@
 use std::path::Path;
 
 use harness::broker::{Cluster, Load, RawKafka};
-use harness::peers::{Java, is_full_run};
+use harness::peers::{Java, broker_count, is_full_run};
 use harness::proc::{skipped, wait_until};
 use harness::rng::{Rng, seed};
 use harness::zk::Kind;
@@ -215,4 +215,39 @@ fn ours_change_their_isr_under_a_controller_of_2_6() {
     assert_eq!(cluster.wait_in_sync(), 1);
     write();
     cluster.check_files("t", 0);
+}
+
+/// Our broker closes the connection for an epoch that it does not know yet, and Apache's controller has to send that request again.
+#[test]
+fn controller_of_3_9_reaches_each_new_registration_of_ours() {
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster =
+        Cluster::local(dir.path(), &["zookeeper.session.timeout.ms=18000"]).java(java);
+    cluster.start(1, JAVA39);
+    cluster.wait_in_sync();
+    cluster.start(2, OURS);
+    cluster.start(3, OURS);
+    cluster.wait_in_sync();
+    cluster.create("kept", &[&[2, 3, 1], &[3, 2, 1]]);
+    let load = Load::start(&cluster.addrs(), "kept", 2);
+
+    cluster.kill(2);
+    cluster.start(2, OURS);
+    cluster.wait_in_sync();
+    cluster.stop(3);
+    cluster.start(3, OURS);
+    cluster.wait_in_sync();
+
+    cluster.pause(2, true);
+    wait_until("the end of the session", || broker_count(cluster.addrs()[&1]) == Some(2));
+    cluster.pause(2, false);
+    assert_eq!(cluster.wait_in_sync(), 1);
+    assert!(cluster.log(2).contains("has expired"));
+
+    cluster.elect_preferred();
+    load.wait_for(5);
+    load.finish();
+    cluster.check_files("kept", 0);
+    cluster.check_files("kept", 1);
 }

@@ -25,7 +25,7 @@ use proto::records::{BatchBuilder, BatchOptions};
 const RECORDS: usize = 15_000;
 
 /// Of an hour ago: old enough for a transaction that hangs, and not for retention.
-fn batch(options: BatchOptions, values: impl Iterator<Item = String>) -> Vec<u8> {
+pub(super) fn batch(options: BatchOptions, values: impl Iterator<Item = String>) -> Vec<u8> {
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
     let timestamp = i64::try_from(now).unwrap() - 3_600_000;
     let mut builder = BatchBuilder::new(options);
@@ -117,7 +117,7 @@ fn copy_while_killing(kinds: [Kind; 3], lines: &[&str]) {
     assert!(found == wanted);
 }
 
-fn end_of(broker: &mut RawKafka, topic: &str, isolation_level: i8) -> Option<i64> {
+pub(super) fn end_of(broker: &mut RawKafka, topic: &str, isolation_level: i8) -> Option<i64> {
     let request = ListOffsetsRequest {
         replica_id: -1,
         isolation_level,

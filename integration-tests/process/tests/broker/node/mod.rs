@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 mod absent;
+mod addresses;
 mod apache;
 mod controller_file;
 mod controller_tools;
@@ -17,6 +18,7 @@ mod security;
 mod stop;
 mod storage;
 mod temporary;
+mod voters_authorizer;
 
 use std::collections::BTreeMap;
 use std::fs;

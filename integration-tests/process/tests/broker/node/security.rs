@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use harness::broker::node::{COMBINED, NodeConfig};
+use harness::broker::node::{COMBINED, NodeConfig, await_started};
 use harness::certificates::Authority;
-use harness::proc::{TEST_TIMEOUT, binary, run, wait_until};
+use harness::proc::{Port, TEST_TIMEOUT, binary, run, wait_until};
 use harness::zk::{RawConn, Received, four_letter, plain_connect};
 use proto::jute::Jute;
 use proto::quorum::{AuthPacket, AuthStatus};
@@ -25,19 +25,19 @@ use zk_service::ids::SessionId;
 use super::quorum::{CONTROLLERS, await_line, format_cluster, start_all};
 use super::{read_tree, tool, write_first_record};
 
-const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
+pub(super) const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
     allow.everyone.if.no.acl.found=true";
-const PLAIN: &str = "sasl.mechanism.controller.protocol=PLAIN\n\
+pub(super) const PLAIN: &str = "sasl.mechanism.controller.protocol=PLAIN\n\
     listener.name.controller.sasl.enabled.mechanisms=PLAIN\n\
     listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
     username=\"admin\" password=\" hush-1\" user_admin=\" hush-1\" user_alice=\"hush-2\";";
 const ADMIN: (&str, &str) = ("admin", " hush-1");
-const SUPER_ADMIN: &str = "super.users=User:admin";
+pub(super) const SUPER_ADMIN: &str = "super.users=User:admin";
 
 const ALL: [&str; 3] = ["client", "election", "zab"];
 const NONE: [&str; 0] = [];
 
-fn protocol(name: &str) -> String {
+pub(super) fn protocol(name: &str) -> String {
     format!("listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:{name}")
 }
 
@@ -379,4 +379,53 @@ fn protection_that_is_not_built_is_refused_without_a_change() {
         }
         assert_eq!(read_tree(&node.log_dir()), before);
     }
+}
+
+#[test]
+fn password_of_the_voters_changes_node_by_node() {
+    let dir = tempfile::tempdir().unwrap();
+    let protocol = protocol("SASL_PLAINTEXT");
+    let members = [(1, COMBINED), CONTROLLERS[1], (3, COMBINED)];
+    let nodes = format_cluster(dir.path(), &members, &[&protocol, PLAIN]);
+    let mut processes = start_all(&nodes);
+
+    let changed = PLAIN.replace("hush-1", "hush-9");
+    for (at, node) in nodes.iter().enumerate() {
+        processes[at].stop();
+        node.configure(&NodeConfig::voters(&nodes), &[&protocol, &changed]);
+        processes[at] = node.spawn();
+        match at {
+            0 => await_line(&processes[0], &["the quorum refuses this node", "retrying"]),
+            _ => await_started(&mut processes[at]),
+        }
+    }
+    processes.iter_mut().for_each(await_started);
+}
+
+#[test]
+fn command_of_the_warning_creates_the_missing_user_of_the_brokers() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = format_cluster(dir.path(), &[CONTROLLERS[0], (2, "broker"), (3, "broker")], &[]);
+    let ports = [Port::reserve(), Port::reserve()];
+    for (node, port) in nodes[1..].iter().zip(&ports) {
+        let lines = format!(
+            "listeners=SASL_PLAINTEXT://{},PLAINTEXT://{}\ninter.broker.listener.name=SASL_PLAINTEXT\n{},SASL_PLAINTEXT:SASL_PLAINTEXT\n\
+             sasl.enabled.mechanisms=SCRAM-SHA-256\nsasl.mechanism.inter.broker.protocol=SCRAM-SHA-256\n\
+             listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule \
+             required username=\"node\" password=\"hush\";",
+            port.addr(),
+            node.addr(),
+            protocol("PLAINTEXT")
+        );
+        node.configure(&NodeConfig::voters(&nodes), &[&lines]);
+    }
+    let _processes = start_all(&nodes[..2]);
+    let mut other = nodes[2].spawn();
+    await_line(&other, &["only the elected broker 2 answers"]);
+
+    let log = other.log();
+    let (_, words) = log.lines().find_map(|line| line.split_once("kafka-configs.sh ")).unwrap();
+    let words = words.replace('\'', "").replace("PASSWORD", "hush");
+    tool(&format!("kafka-configs {words}"), "").success();
+    await_started(&mut other);
 }

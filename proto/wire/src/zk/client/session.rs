@@ -17,6 +17,7 @@ use crate::zk::response::ReplyHeader;
 use crate::zk::watch::{EventType, WatcherEvent};
 use crate::zk::{ErrorCode, OpCode};
 
+use super::Server;
 use super::call::Request;
 use super::login::{Exchange, Random};
 use super::queue::{Queue, Then};

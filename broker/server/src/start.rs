@@ -21,8 +21,9 @@ use broker_common::config::{EndPoint, KafkaConfig, TopicOverrides, jvm};
 use broker_common::ids::BrokerId;
 use broker_common::meta_properties::Owner;
 use broker_common::zk::log_reports::RunRecord;
+use broker_common::zk::notifications::Position;
 use broker_common::zk::protection::{certificate_warnings, client_config, open_secrets};
-use broker_common::zk::{access, paths, quotas};
+use broker_common::zk::{access, controllers, paths};
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use broker_storage::metrics::BrokerState;
@@ -385,7 +386,11 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let mut info = broker_info(&config, &net);
     let Identity { cluster, id, ids } =
         resolve_identity(&config, &client, &mut log_dirs, &info).await?;
-    let of_file = config;
+    // The start reads all settings after this point, so the session only has to apply later changes.
+    let changes = client.exists(paths::CONFIG_CHANGES, false).await.ok().flatten();
+    let position = changes.map(|folder| Position::at_end(&client, &folder));
+    let adopted = controllers::adopt_keys(&client, &config).await.map_err(to_start_error)?;
+    let of_file = adopted.unwrap_or(config);
     let (config, unknown_settings) = stored::load(&of_file, &client, id).await?;
 
     if config.listeners != of_file.listeners
@@ -410,7 +415,6 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     let overrides = configs::load_topics(&client).await.map_err(to_start_error)?;
     unserved::check(&client, id, &overrides).await?;
 
-    let quotas = quotas::read_all(&client).await.map_err(to_start_error)?;
     let mut boot = BootNotes::read(&log_dirs).map_err(to_start_error)?;
     let inventory = Arc::new(open_inventory(&log_dirs, &boot, id, config.broker_id_former));
     let former_run = inventory.run();
@@ -446,10 +450,13 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
 
     broker.replicas.set_inventory(inventory.clone());
     broker.set_all_topic_overrides(overrides);
+    if let Some(position) = position {
+        broker.applied_notifications.set(paths::CONFIG_CHANGES, position);
+    }
     configs::follow(&broker, unknown_settings);
     broker.shards().clock().restore(&clock_note, now_ms());
     clock_check::start(&broker, &client).await;
-    users::set_users(&broker, &quotas);
+    configs::load_clients(&client, &broker).await.map_err(to_start_error)?;
     if let Some(line) = open_secrets(&broker.config(), &client).await {
         warn!(target: proto_runtime::logging::STARTUP, "{line}");
     }
@@ -457,14 +464,8 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         warn!(target: proto_runtime::logging::STARTUP, "{line}");
     }
 
-    for (entity, config) in &quotas {
-        configs::set_quotas(&broker, entity, config).await;
-    }
-
     acls::load(&broker, &client).await?;
     broker.voters_guard.load(&client, &of_file).await.map_err(to_start_error)?;
-    let settings = crate::membership::groups::load_settings(&client, &broker).await;
-    settings.map_err(to_start_error)?;
     tokens::load(&broker, &client).await.map_err(to_start_error)?;
 
     start_services(&broker, &net);

@@ -16,7 +16,7 @@ pub mod rate;
 mod table;
 mod usage;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -35,8 +35,6 @@ pub struct Quotas {
     are_set: AtomicBool,
     usage: Mutex<Usage>,
     addresses: ArcSwap<Addresses>,
-    /// paths below /config whose settings are in force
-    entities: Mutex<BTreeSet<String>>,
 }
 
 impl Quotas {
@@ -46,7 +44,6 @@ impl Quotas {
             are_set: AtomicBool::new(usage.has_limits()),
             usage: Mutex::new(usage),
             addresses: ArcSwap::default(),
-            entities: Mutex::default(),
         }
     }
 
@@ -66,19 +63,6 @@ impl Quotas {
             self.are_set.store(usage.has_limits(), Ordering::Release);
             wrong
         })
-    }
-
-    pub fn record_entity(&self, path: &str, has_settings: bool) {
-        let mut entities = self.entities.lock().unwrap_or_else(PoisonError::into_inner);
-        if has_settings {
-            entities.insert(path.to_owned());
-        } else {
-            entities.remove(path);
-        };
-    }
-
-    pub fn entities(&self) -> BTreeSet<String> {
-        self.entities.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Connections a second that may come from an address.

@@ -2,7 +2,7 @@
 //!
 //! One pass over the ACLs of a name gives all operations at once, which [`PeerAccess`](super::PeerAccess) keeps.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use rpds::{HashTrieMapSync, RedBlackTreeSetSync};
@@ -167,6 +167,8 @@ impl Acls {
 #[derive(Debug, Clone, Default)]
 pub struct Authorizer {
     pub acls: Acls,
+    /// Patterns whose ACLs are unknown, and may have a DENY. An empty name stands for all names.
+    pub unreadable: BTreeSet<Resource>,
     /// `super.users`: may do everything
     pub super_users: Arc<HashSet<Principal>>,
     /// `allow.everyone.if.no.acl.found`
@@ -186,6 +188,9 @@ impl Authorizer {
         if self.super_users.contains(principal) {
             return Operations::EVERY;
         }
+        if self.find_unreadable(resource_type, name).is_some() {
+            return Operations::default();
+        }
 
         let named = self.by_type(resource_type);
         let mut entries = named.into_iter().flat_map(|named| named.matching_acls(name)).peekable();
@@ -203,6 +208,15 @@ impl Authorizer {
             }
         }
         with_implied(allowed).without(denied)
+    }
+
+    /// Returns a pattern with unknown ACLs that matches a resource.
+    pub fn find_unreadable(&self, resource_type: ResourceType, name: &str) -> Option<&Resource> {
+        let mut of_type = self.unreadable.iter().filter(|one| one.resource_type == resource_type);
+        of_type.find(|one| match one.pattern_type {
+            PatternType::Prefixed => name.starts_with(&*one.name),
+            _ => ["", Resource::WILDCARD, name].contains(&&*one.name),
+        })
     }
 
     /// True when the principal may have the operation from some host.

@@ -64,6 +64,11 @@ pub fn grant_advice(
     name: &str,
     server: Bootstrap<'_>,
 ) -> String {
+    if let Some(pattern) = authorizer.find_unreadable(resource_type, name) {
+        let path = super::acls_path(pattern);
+        return format!("only super users are admitted while this broker cannot read {path:?}");
+    }
+
     let address = name_or(server.address, "HOST:PORT");
     let mut tool = format!("kafka-acls.sh --bootstrap-server {address}");
     if server.needs_config {

@@ -364,6 +364,14 @@ pub async fn children(client: &ZkClient, path: &str, watch: bool) -> Result<Vec<
     }
 }
 
+/// Turns the result of a read into `None` if the znode's ACL has refused it.
+pub fn unless_refused<T>(read: Result<T, Error>) -> Result<Option<T>, Error> {
+    match read {
+        Err(error) if error.code() == Some(ErrorCode::NoAuth) => Ok(None),
+        read => read.map(Some),
+    }
+}
+
 /// Reads a znode, and treats one without read permission as missing, so that a foreign znode does not fail the whole
 /// operation.
 pub async fn get_readable(

@@ -1,16 +1,13 @@
 //! ACLs of clients in ZooKeeper: read, and changed together with the notification for other brokers. Mirrors the ACLs'
 //! methods of kafka.zk.KafkaZkClient.
 
-use std::collections::BTreeSet;
-
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
-use tracing::warn;
 
 use super::access::{self, MAX_REQUEST_BYTES};
 use crate::security::{
     AclEntry, EXTENDED_CHANGES, LITERAL_CHANGES, Resource, ResourceType, acls_path, change_path,
-    decode_acls, decode_change, encode_acls, encode_change, roots,
+    decode_acls, encode_acls, encode_change, roots,
 };
 use proto_runtime::join_bounded::try_join_bounded;
 
@@ -22,23 +19,25 @@ const MAX_OVERHEAD_BYTES: usize = 8192;
 pub enum AclError {
     #[error(transparent)]
     Client(#[from] Error),
-    #[error("{0} has no ACLs that can be read: correct its content, or delete it")]
+    #[error("{0} has no ACLs that can be read: correct its content or its own ACL, or delete it")]
     Unreadable(String),
     #[error("{0} has more ACLs than ZooKeeper takes in one znode")]
     TooLong(String),
 }
 
-/// ACLs of a resource; `None`: the content of its znode cannot be read.
+/// ACLs of a resource; `None`: its znode cannot be read. An empty name stands for a whole folder.
 pub type Found = (Resource, Option<Vec<AclEntry>>);
+
+fn stored_types() -> impl Iterator<Item = ResourceType> {
+    let all = ResourceType::ALL.iter().copied();
+    all.filter(|one| !matches!(one, ResourceType::Unknown | ResourceType::Any))
+}
 
 /// Creates the folders of ACLs and of notifications (KafkaZkClient.createAclPaths).
 pub async fn create_folders(client: &ZkClient) -> Result<(), Error> {
     for (root, _) in roots() {
-        for resource_type in ResourceType::ALL {
-            if !matches!(resource_type, ResourceType::Unknown | ResourceType::Any) {
-                let folder = format!("{root}/{}", resource_type.name());
-                access::create_all(client, &folder, None).await?;
-            }
+        for resource_type in stored_types() {
+            access::create_all(client, &format!("{root}/{}", resource_type.name()), None).await?;
         }
     }
 
@@ -51,51 +50,28 @@ pub async fn create_folders(client: &ZkClient) -> Result<(), Error> {
 /// Reads the ACLs of all resources.
 pub async fn read_all(client: &ZkClient) -> Result<Vec<Found>, Error> {
     let mut resources = Vec::new();
+    let mut found = Vec::new();
     for (root, pattern_type) in roots() {
-        for folder in access::children(client, root, false).await? {
-            let resource_type = ResourceType::by_name(&folder);
-            // folders of later versions, for which no request here asks
-            if matches!(resource_type, ResourceType::Unknown | ResourceType::Any) {
-                continue;
+        for resource_type in stored_types() {
+            let named = |name: &str| Resource::new(resource_type, pattern_type, name);
+            let folder = format!("{root}/{}", resource_type.name());
+            match access::unless_refused(access::children(client, &folder, false).await)? {
+                Some(names) => resources.extend(names.iter().map(|name| named(name))),
+                None => found.push((named(""), None)),
             }
-            let names = access::children(client, &format!("{root}/{folder}"), false).await?;
-            resources
-                .extend(names.iter().map(|name| Resource::new(resource_type, pattern_type, name)));
         }
     }
-    read_each(client, resources).await
+    found.extend(read_each(client, resources).await?);
+    Ok(found)
 }
 
 /// Reads the ACLs of these resources.
 pub async fn read_each(client: &ZkClient, resources: Vec<Resource>) -> Result<Vec<Found>, Error> {
     let reads = resources.into_iter().map(|resource| async move {
-        let (entries, _) = read(client, &resource).await?;
-        Ok((resource, entries))
+        let stored = access::unless_refused(read(client, &resource).await)?;
+        Ok((resource, stored.and_then(|(entries, _)| entries)))
     });
     try_join_bounded(reads.collect()).await
-}
-
-/// The resources that the notifications `names` in `folder` are about, as far as they are newer than `after`.
-pub async fn read_changes(
-    client: &ZkClient,
-    folder: &str,
-    names: &[String],
-    after: Option<&str>,
-) -> Result<BTreeSet<Resource>, Error> {
-    let new = names.iter().filter(|name| Some(name.as_str()) > after);
-    let paths: Vec<String> = new.map(|name| format!("{folder}/{name}")).collect();
-    let nodes = access::get_all(client, paths.clone(), false).await?;
-    let mut changed = BTreeSet::new();
-    for (path, node) in paths.iter().zip(nodes) {
-        match node.map(|(data, _)| decode_change(&data)) {
-            Some(Some(resource)) => {
-                changed.insert(resource);
-            }
-            Some(None) => warn!("{path} names no resource that this version knows"),
-            None => {}
-        }
-    }
-    Ok(changed)
 }
 
 /// The ACLs of a resource, and the version of its znode where there is one.

@@ -8,6 +8,7 @@ pub mod controllers;
 pub mod eligible;
 pub mod json;
 pub mod log_reports;
+pub mod notifications;
 pub mod paths;
 pub mod protection;
 pub mod quotas;

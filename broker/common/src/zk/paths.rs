@@ -1,7 +1,7 @@
 //! Where Kafka keeps what in ZooKeeper. Mirrors the `path` methods of kafka.zk.ZkData.
 
 use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
-pub use proto::kafka::extensions::znodes::{GROUP_CONFIGS, MEMBERS, MISSED_DELETIONS, RUN_RECORDS};
+pub use proto::kafka::extensions::znodes::{MEMBERS, MISSED_DELETIONS, RUN_RECORDS};
 
 pub const BROKER_IDS: &str = "/brokers/ids";
 pub const BROKER_SEQUENCE: &str = "/brokers/seqid";

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{Error, Op, ZkClient};
 
@@ -72,13 +73,19 @@ pub async fn read(
     Ok(configs.collect())
 }
 
-/// The quotas of all users, clients and addresses.
-pub async fn read_all(client: &ZkClient) -> Result<Vec<(String, Config)>, Error> {
-    let mut entities = list_user_client_paths(client, &Names::All, &Names::All).await?;
-    for kind in ["users", "clients", "ips"] {
-        entities.extend(list_entity_paths(client, kind, &Names::All).await?);
-    }
-    read(client, entities).await
+/// Lists all users with their clients, and all clients, addresses and groups. A folder that may not be read stands for its children.
+pub async fn list_all(client: &ZkClient) -> Result<Vec<String>, Error> {
+    let list = |folder: String| async move {
+        let listed = list_entity_paths(client, &folder, &Names::All).await;
+        Ok::<_, Error>(access::unless_refused(listed)?.unwrap_or(vec![folder]))
+    };
+
+    let users = list("users".to_owned()).await?;
+    let of_users = users.iter().map(|user| format!("{user}/clients"));
+    let folders =
+        ["clients", "ips", GROUP_ENTITY_TYPE].map(str::to_owned).into_iter().chain(of_users);
+    let others = try_join_bounded(folders.map(list).collect()).await?;
+    Ok([users, others.concat()].concat())
 }
 
 impl ZkAccess {

@@ -64,7 +64,7 @@ fn retention_key(entity: &str) -> &'static str {
 
 /// Tells an operator how to make unknown settings known. `None`: there is nothing to do.
 pub fn remedy(entity: &str, why: Unknown) -> Option<String> {
-    let (kind, name) = entity.split_once('/')?;
+    let (kind, name) = entity.split_once('/').unwrap_or((entity, ""));
     let target = match name {
         paths::DEFAULT_ENTITY => "--entity-default".to_owned(),
         name => format!("--entity-name {name}"),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_cluster::quota::CONNECTION_RATE;
+use broker_cluster::quota::{CONNECTION_RATE, text};
 use broker_common::config::roles::SESSION_TIMEOUT;
 use broker_common::config::{KafkaConfig, TopicOverrides};
 use broker_common::names::TopicPartition;
@@ -14,24 +14,15 @@ use broker_common::zk::controllers::{self, RecordError};
 use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{access, json, paths, quotas};
 use broker_service::service::Broker;
-use broker_service::service::stored_settings::{broker_entities, topic_entity};
+use broker_service::service::stored_settings::{broker_entities, is_of_logs, topic_entity};
 use broker_storage::threads::spawn_task;
+use bytes::Bytes;
 use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
-use proto::zk::ErrorCode;
-use proto::zk::stat::Stat;
 use proto_client::zk_client::{Error, ZkClient};
-use proto_runtime::join_bounded::{join_bounded, try_join_bounded};
+use proto_runtime::join_bounded::try_join_bounded;
 use tracing::{info, warn};
 
-use super::groups;
-use super::session::Inbox;
-use super::users::{set_user, set_users};
-
-/// Time for which notifications are kept for absent brokers.
-const KEEP_MS: i64 = 15 * 60 * 1000;
-
-/// Notifications that are checked and removed side by side.
-const PURGE_BATCH_SIZE: usize = 64;
+use super::users::set_user;
 
 /// Pause between two reads of the znodes whose settings are unknown. A correction by hand sends no notification.
 const REREAD_PAUSE: Duration = Duration::from_secs(2);
@@ -56,8 +47,8 @@ pub(crate) async fn load_topics(
 /// Reads the configurations of all topics. A broker is notified only of changes, and only while it has a session. A
 /// controller needs the configurations to decide which replicas may lead.
 pub(crate) async fn reload_topics(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
-    let stored = access::children(client, "/config/topics", false).await?;
-    let mut names: BTreeSet<String> = stored.into_iter().collect();
+    let stored = access::unless_refused(access::children(client, "/config/topics", false).await)?;
+    let mut names: BTreeSet<String> = stored.into_iter().flatten().collect();
     names.extend(broker.all_topic_overrides().keys().cloned());
     names.extend(hosted_topics(broker).iter().map(|topic| (**topic).to_owned()));
     let reads = names.iter().map(|name| broker.read_topic_settings(client, name));
@@ -100,7 +91,7 @@ pub(crate) fn follow(broker: &Arc<Broker>, unknown: [Option<Unknown>; 2]) {
 
 async fn reread_unknown(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
     let known = &broker.stored_settings;
-    for entity in known.unknown_entities() {
+    for entity in known.unknown_entities().into_iter().filter(|entity| is_of_logs(entity)) {
         if let Some(topic) = entity.strip_prefix("topics/") {
             broker.read_topic_settings(client, topic).await?;
         } else if settings::read(client, &entity).await?.err() != known.why_unknown(&entity) {
@@ -123,22 +114,42 @@ async fn reread_unknown(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), E
     Ok(())
 }
 
-/// Everything, after a time without a session: notifications may have come and gone.
-pub(crate) async fn reload(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
-    reload_broker(client, broker).await?;
-    let all = quotas::read_all(client).await?;
-    set_users(broker, &all);
-    let stored: BTreeSet<&String> = all.iter().map(|(entity, _)| entity).collect();
-    for entity in broker.quotas.entities().iter().filter(|entity| !stored.contains(entity)) {
-        set_quotas(broker, entity, &TopicOverrides::new()).await;
-    }
+/// Reads the settings of all users, clients, addresses and groups, and forgets those that are deleted.
+pub(crate) async fn load_clients(client: &ZkClient, broker: &Broker) -> Result<(), Error> {
+    let mut entities = broker.stored_settings.client_entities();
+    entities.extend(quotas::list_all(client).await?);
+    let reads = entities.iter().map(|entity| read_client(client, broker, entity));
+    try_join_bounded(reads.collect()).await.map(drop)
+}
 
-    for (entity, config) in &all {
-        set_quotas(broker, entity, config).await;
+/// Looks whether the refused znode of a user, client, address or group may be read now. It may have been a folder of others.
+pub(super) async fn retry_clients(client: &ZkClient, broker: &Broker) -> Result<(), Error> {
+    let mut refused = broker.stored_settings.unknown_entities();
+    refused.retain(|entity| !is_of_logs(entity));
+    let reads = refused.iter().map(|entity| settings::read(client, entity));
+    let found = try_join_bounded(reads.collect()).await?;
+    if found.iter().any(|stored| *stored != Err(Unknown::Refused)) {
+        load_clients(client, broker).await?;
     }
+    Ok(())
+}
 
-    groups::load_settings(client, broker).await?;
-    reload_topics(client, broker).await
+/// Puts the settings of a user, client, address or group in force. If they are unknown, a user cannot log in, and limits stay.
+async fn read_client(client: &ZkClient, broker: &Broker, entity: &str) -> Result<(), Error> {
+    let node = access::get(client, &format!("/config/{entity}"), false).await;
+    let node = access::unless_refused(node)?;
+    let is_refused = node.is_none();
+    let config = node.flatten().map(|(data, _)| json::decode_config(&data)).unwrap_or_default();
+
+    broker.stored_settings.record_client(entity, is_refused || !config.is_empty());
+    broker.stored_settings.set_unknown(entity, is_refused.then_some(Unknown::Refused));
+    set_user(&mut broker.scram_users(), entity, &config);
+    match entity.split_once('/') {
+        _ if is_refused => {}
+        Some((GROUP_ENTITY_TYPE, name)) => broker.set_group_overrides(&text::decode(name), config),
+        _ => set_quotas(broker, entity, &config).await,
+    }
+    Ok(())
 }
 
 /// Reads the configuration of brokers. A layer that cannot be read keeps its values.
@@ -214,8 +225,7 @@ pub(crate) fn with_dynamic(config: &KafkaConfig, layers: [TopicOverrides; 2]) ->
 }
 
 /// Applies the quotas of a user, client or address.
-pub(crate) async fn set_quotas(broker: &Broker, entity: &str, config: &TopicOverrides) {
-    broker.quotas.record_entity(entity, !config.is_empty());
+async fn set_quotas(broker: &Broker, entity: &str, config: &TopicOverrides) {
     let Some(name) = entity.strip_prefix("ips/") else {
         for line in broker.quotas.set(entity, config) {
             warn!("/config/{entity}: {line} is not a number and has no effect");
@@ -247,158 +257,31 @@ pub(crate) async fn set_quotas(broker: &Broker, entity: &str, config: &TopicOver
     broker.quotas.change_addresses(|all| all.set(name, limit));
 }
 
-/// Follows /config/changes.
-#[derive(Debug, Default)]
-pub(crate) struct Changes {
-    last: Option<String>,
-    /// notifications that had been created at the last look
-    created: Option<i64>,
-    /// A notification has arrived since the last purge.
-    is_purge_due: bool,
-}
-
-impl Changes {
-    /// Handles what is new, and sets the watch for the next.
-    pub(crate) async fn handle(
-        &mut self,
-        client: &ZkClient,
-        broker: &Arc<Broker>,
-        inbox: &Inbox,
-    ) -> Result<(), Error> {
-        let listed = access::retry(|| client.get_children(paths::CONFIG_CHANGES, true)).await;
-        let (mut names, stat) = match listed {
-            Err(e) if e.code() == Some(ErrorCode::NoNode) => return Ok(()),
-            listed => listed?,
-        };
-        inbox.on_listed(paths::CONFIG_CHANGES, names.len());
-
-        names.sort_unstable();
-        self.apply_new(client, broker, &names, count_created(&stat)).await?;
-
-        if !std::mem::take(&mut self.is_purge_due) {
-            return Ok(());
-        }
-        purge(client, paths::CONFIG_CHANGES, &names).await
-    }
-
-    /// Handles the new notifications without a listing, if their folder is among the `changed` ones. The listing still follows.
-    pub(super) async fn catch_up(
-        &mut self,
-        client: &ZkClient,
-        broker: &Arc<Broker>,
-        changed: &[&str],
-    ) {
-        let folder = paths::CONFIG_CHANGES;
-        if !changed.contains(&folder) {
-            return;
-        }
-
-        // After an error, the listing reads the same notifications and reports it.
-        let Ok(Some(stat)) = client.exists(folder, false).await else { return };
-        let names = derive_new_names(&stat, "config_change_", self.last.as_deref());
-        let _ = self.apply_new(client, broker, &names, count_created(&stat)).await;
-    }
-
-    /// Applies those of the sorted `names` that are new. The folder has had `created` notifications in all.
-    async fn apply_new(
-        &mut self,
-        client: &ZkClient,
-        broker: &Arc<Broker>,
-        names: &[String],
-        created: i64,
-    ) -> Result<(), Error> {
-        let mut missed = self.created.map_or(0, |before| created - before);
-        let new = &names[names.partition_point(|name| Some(name) <= self.last.as_ref())..];
-
-        let paths: Vec<String> =
-            new.iter().map(|name| format!("{}/{name}", paths::CONFIG_CHANGES)).collect();
-        let nodes = access::get_all(client, paths.clone(), false).await?;
-        let mut entities = Vec::new();
-        for (path, node) in paths.iter().zip(nodes) {
-            let Some((data, _)) = node else { continue };
-            missed -= 1;
-            match json::decode_config_change(&data) {
-                Ok(entity) => entities.push(entity),
-                Err(e) => warn!("{path}: {e}"),
-            }
-        }
-        apply_all(client, broker, &entities).await?;
-
-        // a broker whose clock is ahead removes notifications before the others have read them
-        if missed > 0 {
-            reload(client, broker).await?;
-        }
-        self.created = Some(created);
-
-        if let Some(newest) = new.last() {
-            self.last = Some(newest.clone());
-            self.is_purge_due = true;
-        }
-        Ok(())
-    }
-}
-
-/// Returns the number of children that a folder has had, which is the next sequence number. `cversion` also counts deletions.
-fn count_created(folder: &Stat) -> i64 {
-    (i64::from(folder.cversion) + i64::from(folder.num_children)) / 2
-}
-
-/// Returns the names of a folder's notifications after `last`. Unlike a listing, that costs nothing for the older ones.
-pub(super) fn derive_new_names(folder: &Stat, prefix: &str, last: Option<&str>) -> Vec<String> {
-    let numbers =
-        (0..count_created(folder)).rev().take(usize::try_from(folder.num_children).unwrap_or(0));
-    let names = numbers.map(|number| format!("{prefix}{number:010}"));
-    let mut new: Vec<String> = names.take_while(|name| Some(name.as_str()) > last).collect();
-    new.reverse();
-    new
-}
-
-/// Removes what is not kept any longer, oldest first (ZkNodeChangeNotificationListener.purgeObsoleteNotifications).
-pub(super) async fn purge(client: &ZkClient, folder: &str, names: &[String]) -> Result<(), Error> {
-    // The oldest one usually shows that there is nothing to remove.
-    let (oldest, others) = names.split_at(names.len().min(1));
-    for batch in std::iter::once(oldest).chain(others.chunks(PURGE_BATCH_SIZE)) {
-        let removals = batch.iter().map(|name| remove_if_expired(client, folder, name));
-        let expired = try_join_bounded(removals.collect()).await?;
-        if expired.contains(&false) {
-            break;
-        }
-    }
-    Ok(())
-}
-
-/// Returns false if the notification is still to be kept.
-async fn remove_if_expired(client: &ZkClient, folder: &str, name: &str) -> Result<bool, Error> {
-    let path = format!("{folder}/{name}");
-    let Some(stat) = access::retry(|| client.exists(&path, false)).await? else {
-        return Ok(true);
-    };
-    if proto_runtime::process::clock::now_ms() - stat.ctime <= KEEP_MS {
-        return Ok(false);
-    }
-
-    // Any broker may be the one that removes it.
-    let _ = client.delete(&path, -1).await;
-    Ok(true)
-}
-
-/// Reads the settings of changed entities side by side, and puts them in force.
-async fn apply_all(
+/// Puts the settings of the changed entities in force, or those of all entities if a notification is unknown.
+pub(super) async fn apply_changes(
     client: &ZkClient,
     broker: &Arc<Broker>,
-    entities: &[String],
+    notifications: Option<Vec<Bytes>>,
 ) -> Result<(), Error> {
+    let decode = |data: &Bytes| {
+        let entity = json::decode_config_change(data);
+        entity.inspect_err(|e| warn!("{}: {e}", paths::CONFIG_CHANGES)).ok()
+    };
+    let entities: Option<Vec<String>> =
+        notifications.and_then(|all| all.iter().map(decode).collect());
+    let Some(entities) = entities else {
+        load_clients(client, broker).await?;
+        reload_broker(client, broker).await?;
+        return reload_topics(client, broker).await;
+    };
+
     // Topics take their defaults from the brokers. An operator may rely on the order between changes of the two.
     let runs: Vec<&[String]> =
         entities.chunk_by(|a, b| a.starts_with("brokers/") == b.starts_with("brokers/")).collect();
     for run in runs {
         let distinct: BTreeSet<&String> = run.iter().collect();
         let changes = distinct.into_iter().map(|entity| apply(client, broker, entity));
-
-        // An entity that cannot be read does not cancel the others.
-        for applied in join_bounded(changes.collect()).await {
-            applied?;
-        }
+        try_join_bounded(changes.collect()).await?;
     }
     Ok(())
 }
@@ -412,18 +295,13 @@ async fn apply(client: &ZkClient, broker: &Arc<Broker>, entity: &str) -> Result<
             }
             broker.adopt_topic_settings(topic, stored);
         }
-        Some((GROUP_ENTITY_TYPE, name)) => groups::reload_group(client, broker, name).await?,
         Some(("brokers", _)) => {
             info!("Processing override for entityPath: {entity}");
             reload_broker(client, broker).await?;
         }
         _ => {
-            let node = access::get(client, &format!("/config/{entity}"), false).await?;
-            let config = node.map(|(data, _)| json::decode_config(&data));
+            read_client(client, broker, entity).await?;
             info!("Processing override for entityPath: {entity}");
-            let config = config.unwrap_or_default();
-            set_user(&mut broker.scram_users(), entity, &config);
-            set_quotas(broker, entity, &config).await;
         }
     }
     Ok(())

@@ -1,43 +1,13 @@
-//! The settings of groups in /config/groups, and the group protocols that the registrations in /brokers/ids announce.
+//! The group protocols that the registrations in /brokers/ids announce.
 
 use broker_cluster::group::effect::GroupKind;
 use broker_common::config::group::GroupProtocol;
-use broker_common::quota::text::decode;
-use broker_common::zk::json::{self, BrokerInfo};
-use broker_common::zk::quotas::{self, Names};
+use broker_common::zk::json::BrokerInfo;
 use broker_common::zk::{access, paths};
 use broker_service::service::Broker;
-use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_status::findings::group_protocols;
-use tracing::{error, info, warn};
-
-/// Reads the settings of all groups.
-pub(crate) async fn load_settings(client: &ZkClient, broker: &Broker) -> Result<(), Error> {
-    let entities = quotas::list_entity_paths(client, GROUP_ENTITY_TYPE, &Names::All).await?;
-    let all = quotas::read(client, entities).await?.into_iter();
-    let named = all.filter_map(|(entity, overrides)| {
-        let name = entity.strip_prefix(GROUP_ENTITY_TYPE)?.strip_prefix('/')?;
-        Some((decode(name), overrides))
-    });
-    broker.set_all_group_overrides(named.collect());
-    Ok(())
-}
-
-/// Reads the settings of the group whose znode has this name.
-pub(super) async fn reload_group(
-    client: &ZkClient,
-    broker: &Broker,
-    name: &str,
-) -> Result<(), Error> {
-    let path = format!("{}/{name}", paths::GROUP_CONFIGS);
-    let node = access::get_readable(client, &path, false).await?;
-    let overrides = node.map(|(data, _)| json::decode_config(&data));
-    let overrides = overrides.unwrap_or_default();
-    info!("Processing override for entityPath: groups/{name} with config: {overrides:?}");
-    broker.set_group_overrides(&decode(name), overrides);
-    Ok(())
-}
+use tracing::{error, warn};
 
 /// Reads the protocols of all registered brokers, and sets the watch for the next broker that joins or leaves.
 pub(super) async fn read_protocols(client: &ZkClient, broker: &Broker) {

@@ -5,9 +5,9 @@
 //! this broker has it; `registration` and `election` are what it does in ZooKeeper;
 //! `connect` opens a session, and `session_file` keeps it for the next start; `lease_keeper` renews this broker's lease;
 //! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number,
-//! and `former_settings` moves its stored settings; `configs`
-//! keeps what /config has, and `users` the passwords among it; `acls` follows the ACLs of clients, `tokens` their
-//! delegation tokens; `groups` reads the settings of groups and the group protocols of all brokers; `clock_check` compares this
+//! and `former_settings` moves its stored settings; `follower` follows the notifications of changes; `configs`
+//! keeps what /config has, and `users` the passwords among it; `acls` loads the ACLs of clients, `tokens` their
+//! delegation tokens; `groups` reads the group protocols of all brokers; `clock_check` compares this
 //! machine's clock with ZooKeeper's.
 //!
 //! `meta.properties` is written after the registration, as in Java, and before the controller's first request is served. A start
@@ -20,6 +20,7 @@ pub(crate) mod connect;
 mod controller_requests;
 pub mod controller_watch;
 pub mod election;
+mod follower;
 pub(crate) mod former_id;
 mod former_settings;
 pub(crate) mod groups;

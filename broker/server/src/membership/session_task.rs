@@ -18,7 +18,6 @@ use broker_cluster::log_election::{LogElections, Readiness};
 use broker_cluster::txn::producer_id_blocks::skip_used_ids;
 use broker_common::config::KafkaConfig;
 use broker_common::ids::BrokerId;
-use broker_common::security::TOKEN_CHANGES;
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::log_reports::RunRecord;
 use broker_common::zk::{access, paths};
@@ -34,19 +33,18 @@ use tokio::time::Interval;
 use tracing::{error, info, warn};
 
 use super::CONTROLLER;
-use super::acls::AclChanges;
-use super::configs::{Changes, reload, reload_topics};
+use super::configs::reload_topics;
 use super::connect::{RETRY_PAUSE, close_at_stop, connect};
 use super::controller_requests::{answer_waiter, handle_request};
 use super::controller_watch::{self, DeadController};
 use super::election::{self, ElectionResult};
+use super::follower::Follower;
 use super::groups::read_protocols;
 use super::lease_keeper;
 use super::lifecycle::{Lifecycle, Next, Obstacle, Seen};
 use super::registration::{Registration, has_running_twin, register};
 use super::session::{self, Inbox, SessionEvent};
 use super::session_file::{self, Machine};
-use super::tokens::TokenChanges;
 
 /// Delay before a controller that had to resign starts again.
 const RETRY_EVERY: Duration = Duration::from_secs(5);
@@ -410,20 +408,7 @@ impl ClusterMembership {
 
     /// Handles watches, the controller's election and events, and requests to the controller, until the session ends.
     async fn serve(&mut self, client: &ZkClient, inbox: &Inbox) {
-        if self.started.is_none() {
-            if let Err(e) = reload(client, &self.broker).await {
-                error!("configurations cannot be read: {e}");
-            }
-        }
-
-        let mut changes = Changes::default();
-        if let Err(e) = changes.handle(client, &self.broker, inbox).await {
-            error!("changes of configuration cannot be followed: {e}");
-        }
-
-        let mut acls = AclChanges::start(client, &self.broker).await;
-        let mut tokens = TokenChanges::default();
-        tokens.handle(client, &self.broker).await;
+        let mut follower = Follower::start(client, self.broker.clone(), inbox).await;
         read_protocols(client, &self.broker).await;
         members::join(client, &self.broker).await;
         missed_deletions::watch(client, &self.broker);
@@ -453,17 +438,8 @@ impl ClusterMembership {
                 event = inbox.next_event() => match event {
                     SessionEvent::Ended => return,
                     SessionEvent::WaiterDue(waiter, folders) => {
-                        changes.catch_up(client, &self.broker, &folders).await;
-                        AclChanges::catch_up(client, &self.broker, &folders).await;
+                        follower.catch_up(&folders).await;
                         answer_waiter(waiter, controllership.active(), &mut queue).await
-                    }
-                    SessionEvent::Changed(path, _) if AclChanges::is_change_path(&path) => {
-                        acls.handle(client, &self.broker, &path, inbox).await;
-                        Ok(())
-                    }
-                    SessionEvent::Changed(path, _) if path == TOKEN_CHANGES => {
-                        tokens.handle(client, &self.broker).await;
-                        Ok(())
                     }
                     SessionEvent::TopicsChanged(names, waited) => match controllership.active() {
                         Some(controller) => {
@@ -476,7 +452,8 @@ impl ClusterMembership {
                         if controllership.active().is_some() {
                             self.broker.metrics.controller.queued.record(waited);
                         }
-                        let done = self.on_watch_fired(client, inbox, &path, &mut changes, &mut controllership, &events).await;
+                        follower.on_watch_fired(&path).await;
+                        let done = self.on_watch_fired(client, &path, &mut controllership, &events).await;
                         // after the controller's work, which elects leaders
                         if path == paths::BROKER_IDS {
                             read_protocols(client, &self.broker).await;
@@ -487,6 +464,10 @@ impl ClusterMembership {
                 () = wait_for_signal(&mut own_queue_drained), if own_queue_drained.is_some() => {
                     own_queue_drained = None;
                     self.mark_joined();
+                    Ok(())
+                }
+                () = follower.wait_for_retry() => {
+                    follower.retry().await;
                     Ok(())
                 }
                 Some(event) = queue.recv() => match controllership.active() {
@@ -561,20 +542,15 @@ impl ClusterMembership {
     async fn on_watch_fired(
         &self,
         client: &ZkClient,
-        inbox: &Inbox,
         path: &str,
-        changes: &mut Changes,
         controllership: &mut Controllership,
         events: &mpsc::Sender<Event>,
     ) -> Result<(), ControlLoss> {
         match path {
-            paths::CONFIG_CHANGES => {
-                changes.handle(client, &self.broker, inbox).await?;
-                match controllership.active() {
-                    Some(controller) => controller.handle_event(Event::TopicConfigs).await,
-                    None => Ok(()),
-                }
-            }
+            paths::CONFIG_CHANGES => match controllership.active() {
+                Some(controller) => controller.handle_event(Event::TopicConfigs).await,
+                None => Ok(()),
+            },
             paths::MEMBERS => {
                 members::read(client, &self.broker).await;
                 Ok(())

@@ -1,5 +1,4 @@
-//! Follows the notifications of changed delegation tokens, and deletes expired tokens. Mirrors the listener of
-//! DelegationTokenManagerZk and the token cleaner of KafkaController.
+//! Reads the delegation tokens at the start, and deletes expired ones. Mirrors the token cleaner of KafkaController.
 #![allow(clippy::disallowed_methods, reason = "starts a task")]
 
 use std::sync::Arc;
@@ -11,9 +10,7 @@ use broker_service::service::{Broker, TokenStore};
 use broker_storage::threads::spawn_task;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::clock::now_ms;
-use tracing::{error, info, warn};
-
-use super::configs::purge;
+use tracing::{info, warn};
 
 /// Reads the tokens before the first login, and starts the task that deletes expired ones.
 pub(crate) async fn load(broker: &Arc<Broker>, client: &ZkClient) -> Result<(), Error> {
@@ -67,46 +64,4 @@ async fn delete_expired(
         }
     }
     Ok(())
-}
-
-/// Progress of one session in the notifications.
-#[derive(Debug, Default)]
-pub(super) struct TokenChanges {
-    /// all tokens were read in this session
-    is_loaded: bool,
-    last: Option<String>,
-}
-
-impl TokenChanges {
-    /// Reads the tokens that have changed, at first all, and sets the watch for the next notification.
-    pub(super) async fn handle(&mut self, client: &ZkClient, broker: &Broker) {
-        let Some(store) = &broker.tokens else {
-            return;
-        };
-        if let Err(e) = self.read(client, store).await {
-            self.is_loaded = false;
-            error!(
-                "changed delegation tokens cannot be read, and the previous ones stay in force: {e}"
-            );
-        }
-    }
-
-    async fn read(&mut self, client: &ZkClient, store: &TokenStore) -> Result<(), Error> {
-        let mut names = access::children(client, TOKEN_CHANGES, true).await?;
-        names.sort_unstable();
-        if self.is_loaded {
-            let new = names.iter().filter(|name| Some(*name) > self.last.as_ref());
-            let paths = new.map(|name| format!("{TOKEN_CHANGES}/{name}")).collect();
-            let nodes = access::get_all(client, paths, false).await?.into_iter();
-            let ids = nodes.flatten().map(|(id, _)| String::from_utf8_lossy(&id).into_owned());
-            let ids = ids.collect();
-            store.reload(client, ids).await?;
-        } else {
-            store.load(client).await?;
-        }
-
-        self.is_loaded = true;
-        self.last = names.last().cloned();
-        purge(client, TOKEN_CHANGES, &names).await
-    }
 }

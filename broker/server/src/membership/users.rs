@@ -16,15 +16,6 @@ use proto::sasl::scram::ScramCredential;
 use proto_runtime::process::pause::pause;
 use tracing::warn;
 
-/// Replaces the credentials of all users. One that is missing here cannot log in any longer.
-pub(crate) fn set_users(broker: &Broker, all: &[(String, TopicOverrides)]) {
-    let mut users = ScramUsers::default();
-    for (entity, config) in all {
-        set_user(&mut users, entity, config);
-    }
-    *broker.scram_users() = users;
-}
-
 /// Takes the credentials of a user. Other entities have none.
 pub(super) fn set_user(users: &mut ScramUsers, entity: &str, config: &TopicOverrides) {
     let name = entity.strip_prefix("users/");

@@ -320,22 +320,18 @@ async fn candidate_resources<'a>(
     let client = call.broker.zk.client().map_err(|e| zk_refusal(&e))?;
     let synced = access::retry(|| client.sync(LITERAL_CHANGES)).await;
     synced.map_err(|e| zk_refusal(&e.into()))?;
-    let mut pending = BTreeSet::new();
     if filters.iter().any(|(_, filter)| named_resources(filter).is_none()) {
-        let changed = control.pending_changes(&client).await;
-        pending = changed.map_err(|e| zk_refusal(&e.into()))?;
+        let applied = control.catch_up(&client, &call.broker.applied_notifications).await;
+        applied.map_err(|e| zk_refusal(&e.into()))?;
     }
 
-    // loaded last, so that it has each change that is no longer pending
     let authorizer = control.authorizer();
     let mut candidates: BTreeMap<Resource, Vec<&IndexedFilter>> = BTreeMap::new();
     for indexed in filters {
         let (_, filter) = indexed;
         let resources = named_resources(filter).unwrap_or_else(|| {
             let known = authorizer.acls.find(filter).into_iter();
-            let changed = pending.iter().filter(|one| filter.matches_resource(one));
-            let known = known.map(|(resource, _)| resource);
-            known.chain(changed.cloned()).collect()
+            known.map(|(resource, _)| resource).collect()
         });
         for resource in resources {
             candidates.entry(resource).or_default().push(indexed);

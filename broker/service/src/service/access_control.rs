@@ -1,7 +1,7 @@
 //! The ACLs in force. Requests read them without a lock; the session's task and requests that change ACLs replace them.
 //! Mirrors the cache of kafka.security.authorizer.AclAuthorizer.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -9,11 +9,14 @@ use arc_swap::{ArcSwap, Guard};
 use broker_common::config::AccessRules;
 use broker_common::security::{
     AclEntry, Acls, Authorizer, CHANGE_FOLDERS, RefusalLog, Resource, acl_warning, acls_path,
+    decode_change,
 };
 use broker_common::zk::access;
 use broker_common::zk::acls::{self, AclError, Found};
+use broker_common::zk::notifications::Applied;
+use bytes::Bytes;
 use proto_client::zk_client::{Error, ZkClient};
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 /// Locks that all resources share by their hashes. Far fewer changes are in progress at a time.
 const RESOURCE_LOCKS: usize = 256;
@@ -29,8 +32,6 @@ pub struct AccessControl {
     resource_order: Vec<tokio::sync::Mutex<()>>,
     /// Held while a change of one resource derives the next `authorizer` from the current one.
     storing: Mutex<()>,
-    /// By folder, the newest notification whose change is in force.
-    applied: Mutex<HashMap<&'static str, Option<String>>>,
     refusals: Mutex<RefusalLog>,
 }
 
@@ -47,7 +48,6 @@ impl AccessControl {
             order: tokio::sync::RwLock::default(),
             resource_order: (0..RESOURCE_LOCKS).map(|_| tokio::sync::Mutex::default()).collect(),
             storing: Mutex::default(),
-            applied: Mutex::default(),
             refusals: Mutex::default(),
         }
     }
@@ -63,35 +63,48 @@ impl AccessControl {
         refusals.is_due(cause, now_ms)
     }
 
-    /// The newest notification in `folder` whose change is in force.
-    pub fn last_applied(&self, folder: &str) -> Option<String> {
-        let applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
-        applied.get(folder).cloned().flatten()
+    pub fn unreadable_paths(&self) -> Vec<String> {
+        self.authorizer().unreadable.iter().map(acls_path).collect()
     }
 
-    pub fn set_last_applied(&self, folder: &'static str, name: Option<String>) {
-        let mut applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
-        applied.insert(folder, name);
+    /// Applies the changes that other brokers have acknowledged, and that the session's task has not reached yet.
+    pub(crate) async fn catch_up(&self, client: &ZkClient, applied: &Applied) -> Result<(), Error> {
+        for folder in CHANGE_FOLDERS {
+            if let Some(stat) = access::retry(|| client.exists(folder, false)).await? {
+                let notifications = applied.read_later(client, folder, &stat).await?;
+                self.apply_changes(client, notifications).await?;
+            }
+        }
+        Ok(())
     }
 
-    /// Resources whose ACLs may be newer in ZooKeeper than here.
-    pub(crate) async fn pending_changes(
+    /// Reads the ACLs of the changed resources, or all ACLs if a notification is unknown.
+    pub async fn apply_changes(
         &self,
         client: &ZkClient,
-    ) -> Result<BTreeSet<Resource>, Error> {
-        let mut changed = BTreeSet::new();
-        for folder in CHANGE_FOLDERS {
-            let names = access::children(client, folder, false).await?;
-            let last = self.last_applied(folder);
-            changed.extend(acls::read_changes(client, folder, &names, last.as_deref()).await?);
+        notifications: Option<Vec<Bytes>>,
+    ) -> Result<(), Error> {
+        let changed: Option<BTreeSet<Resource>> =
+            notifications.and_then(|all| all.iter().map(|data| decode_change(data)).collect());
+        let Some(changed) = changed else { return self.load(client).await };
+
+        for resource in &changed {
+            info!("Processing Acl change notification for {resource}");
         }
-        Ok(changed)
+        self.reload(client, changed).await
     }
 
-    /// Reads all ACLs. What cannot be read stays as it was, and is returned as a list of paths.
-    pub async fn load(&self, client: &ZkClient) -> Result<Vec<String>, Error> {
+    pub async fn retry_unreadable(&self, client: &ZkClient) -> Result<(), Error> {
+        let unreadable = self.authorizer().unreadable.clone();
+        if unreadable.iter().any(|resource| resource.name.is_empty()) {
+            return self.load(client).await;
+        }
+        self.reload(client, unreadable).await
+    }
+
+    /// Reads all ACLs. A resource whose znode cannot be read still lists its former ones.
+    pub async fn load(&self, client: &ZkClient) -> Result<(), Error> {
         let _order = self.order.write().await;
-        acls::create_folders(client).await?;
         let found = acls::read_all(client).await?;
         let former = self.authorizer.load_full();
         let mut acls = Acls::default();
@@ -99,18 +112,19 @@ impl AccessControl {
         for (resource, _) in known {
             acls.set(resource, former.acls.get(resource).to_vec());
         }
-        Ok(self.store_acls(acls, found))
+
+        let base = Authorizer { acls, unreadable: BTreeSet::new(), ..Authorizer::clone(&former) };
+        self.store_acls(&base, found);
+        Ok(())
     }
 
-    /// Reads the ACLs of resources that have changed. Returns the paths of those that cannot be read.
-    pub async fn reload(
-        &self,
-        client: &ZkClient,
-        changed: BTreeSet<Resource>,
-    ) -> Result<Vec<String>, Error> {
-        let _order = self.order.write().await;
-        let found = acls::read_each(client, changed.into_iter().collect()).await?;
-        Ok(self.store_acls(self.authorizer.load().acls.clone(), found))
+    async fn reload(&self, client: &ZkClient, changed: BTreeSet<Resource>) -> Result<(), Error> {
+        if !changed.is_empty() {
+            let _order = self.order.write().await;
+            let found = acls::read_each(client, changed.into_iter().collect()).await?;
+            self.store_acls(&self.authorizer(), found);
+        }
+        Ok(())
     }
 
     /// Changes the ACLs of a resource in ZooKeeper and here.
@@ -130,28 +144,30 @@ impl AccessControl {
             info!("Updated ACLs for {resource}");
         }
         let found = vec![(resource.clone(), Some(entries))];
-        self.store_acls(self.authorizer.load().acls.clone(), found);
+        self.store_acls(&self.authorizer(), found);
         Ok(())
     }
 
-    fn store_acls(&self, mut acls: Acls, found: Vec<Found>) -> Vec<String> {
+    /// Puts `base` in force with the ACLs that were `found`.
+    fn store_acls(&self, base: &Authorizer, found: Vec<Found>) {
         let former = self.authorizer.load();
         warn_of_unmatched(&former.acls, &found);
-        let mut unreadable = Vec::new();
+
+        let mut next = Authorizer { generation: former.generation + 1, ..base.clone() };
         for (resource, entries) in found {
-            match entries {
-                Some(entries) => acls.set(&resource, entries),
-                None => unreadable.push(acls_path(&resource)),
+            if let Some(entries) = entries {
+                next.acls.set(&resource, entries);
+                next.unreadable.remove(&resource);
+            } else {
+                next.unreadable.insert(resource);
             }
         }
 
-        let generation = former.generation + 1;
-        self.authorizer.store(Arc::new(Authorizer {
-            acls,
-            generation,
-            ..Authorizer::clone(&former)
-        }));
-        unreadable
+        for resource in next.unreadable.difference(&former.unreadable) {
+            let why = AclError::Unreadable(acls_path(resource));
+            error!("{why}. Until then its resources admit only super users");
+        }
+        self.authorizer.store(Arc::new(next));
     }
 }
 

@@ -23,8 +23,8 @@ use broker_common::config::{
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::security::ScramUsers;
-use broker_common::zk::ZkAccess;
 use broker_common::zk::settings::Unknown;
+use broker_common::zk::{ZkAccess, notifications};
 use broker_storage::fetch::convert::Conversions;
 use broker_storage::fetch::session::FetchSessions;
 use broker_storage::log::LogConfig;
@@ -64,6 +64,7 @@ pub struct Broker {
     reconfigured: watch::Sender<()>,
     topic_overrides: ArcSwap<SharedMap<String, TopicOverrides>>,
     pub stored_settings: StoredSettings,
+    pub applied_notifications: notifications::Applied,
     pub(super) group_support: GroupSupport,
     pub(super) catch_up: CatchUp,
     /// The ids of the [members](super::members), in order. Empty unless absent brokers get replicas.
@@ -161,6 +162,7 @@ impl Broker {
             reconfigured: watch::Sender::new(()),
             topic_overrides: ArcSwap::default(),
             stored_settings: StoredSettings::default(),
+            applied_notifications: Default::default(),
             epoch: AtomicI64::new(-1),
             metadata: MetadataCache::default(),
             registered: Latch::default(),
@@ -348,7 +350,18 @@ impl Broker {
 
     /// Returns the problems that the doctor can learn only from this process.
     pub(crate) fn problems(&self) -> Vec<Problem> {
-        Vec::from_iter(self.voters_guard.is_active().then_some(Problem::MissingAuthorizer))
+        const MAX_NAMED_ZNODES: usize = 20;
+
+        let znodes = self.unreadable_znodes().into_iter().take(MAX_NAMED_ZNODES);
+        let authorizer = self.voters_guard.is_active().then_some(Problem::MissingAuthorizer);
+        znodes.map(Problem::UnreadableZnode).chain(authorizer).collect()
+    }
+
+    /// Returns the paths of the ACLs, settings and tokens that this broker cannot read.
+    pub fn unreadable_znodes(&self) -> Vec<String> {
+        let acls = self.access.iter().flat_map(AccessControl::unreadable_paths);
+        let tokens = self.tokens.iter().flat_map(TokenStore::unreadable_paths);
+        acls.chain(self.stored_settings.unreadable_paths()).chain(tokens).collect()
     }
 
     /// Whether this broker believes to be the controller.

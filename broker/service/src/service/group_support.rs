@@ -70,14 +70,6 @@ impl Broker {
         });
     }
 
-    pub fn set_all_group_overrides(&self, all: Vec<(String, GroupOverrides)>) {
-        let all = all.into_iter().map(|(group, overrides)| {
-            let own = self.configure_group(&group, overrides);
-            (group, own)
-        });
-        self.group_support.configured.store(Arc::new(all.collect()));
-    }
-
     fn configure_group(&self, group: &str, overrides: GroupOverrides) -> Arc<Configured> {
         let config = self.config();
         if let Err(why) = GroupSettings::validate(&config.settings, &overrides) {

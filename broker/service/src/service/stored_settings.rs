@@ -28,6 +28,8 @@ pub(crate) type PendingUpdate = watch::Receiver<()>;
 pub struct StoredSettings {
     /// by entity, such as `topics/NAME`
     unknown: Mutex<BTreeMap<String, Unknown>>,
+    /// users, clients, addresses and groups that have settings, or may have some
+    clients: Mutex<BTreeSet<String>>,
     /// topics whose logs may have older settings than the broker
     outdated: Mutex<BTreeMap<String, PendingUpdate>>,
     /// Has a receiver for each pending update.
@@ -40,6 +42,11 @@ pub struct StoredSettings {
 
 pub fn topic_entity(topic: &str) -> String {
     format!("topics/{topic}")
+}
+
+/// Whether the settings of an entity decide which records are deleted.
+pub fn is_of_logs(entity: &str) -> bool {
+    entity.starts_with("topics/") || entity.starts_with("brokers/")
 }
 
 /// The entities of all brokers, and of one.
@@ -79,9 +86,14 @@ impl StoredSettings {
 
         self.has_unknown.notify_one();
         if let Some(remedy) = settings::remedy(entity, why) {
-            let whose = if entity.starts_with("topics/") { "this topic" } else { "any topic" };
+            let effect = match entity.split('/').collect::<Vec<_>>()[..] {
+                ["topics", _] => "deletes and compacts nothing of this topic",
+                ["brokers", _] => "deletes and compacts nothing of any topic",
+                ["users"] | ["users", _] => "accepts no password that is stored there",
+                _ => "does not apply its settings",
+            };
             warn!(
-                "/config/{entity} {why}, so this broker deletes and compacts nothing of {whose} until it is corrected. {remedy}"
+                "/config/{entity} {why}, so this broker {effect} until it is corrected. {remedy}"
             );
         }
     }
@@ -99,6 +111,27 @@ impl StoredSettings {
 
     pub fn unknown_entities(&self) -> Vec<String> {
         self.unknown().keys().cloned().collect()
+    }
+
+    /// Returns the znodes that an operator has to correct.
+    pub(super) fn unreadable_paths(&self) -> Vec<String> {
+        let unknown = self.unknown();
+        let faulty =
+            unknown.iter().filter(|(_, why)| !matches!(why, Unknown::NoTopic | Unknown::NotRead));
+        faulty.map(|(entity, _)| format!("/config/{entity}")).collect()
+    }
+
+    pub fn record_client(&self, entity: &str, has_settings: bool) {
+        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        if has_settings {
+            clients.insert(entity.to_owned());
+        } else {
+            clients.remove(entity);
+        }
+    }
+
+    pub fn client_entities(&self) -> BTreeSet<String> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns once any settings are unknown.

@@ -1,20 +1,24 @@
 //! The delegation tokens of the cluster: a copy of their znodes, and the writes that change them. Mirrors
 //! DelegationTokenCache and the ZooKeeper side of DelegationTokenManagerZk.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use broker_common::security::{DelegationToken, TOKEN_CHANGES, TOKENS, TokenRules};
-use broker_common::zk::access::{children, create_op, get_all, retry};
+use broker_common::zk::access::{children, create_op, get, retry, unless_refused};
+use bytes::Bytes;
 use proto::sasl::constant_time_eq;
 use proto::sasl::scram::{Mechanism, ScramCredential};
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
+use proto_runtime::join_bounded::try_join_bounded;
 use tracing::error;
 
 pub struct TokenStore {
     pub rules: TokenRules,
     known: Mutex<BTreeMap<String, Arc<StoredToken>>>,
+    /// The ids of the tokens whose znodes may not be read.
+    refused: Mutex<BTreeSet<String>>,
     /// Held from a read until its result is in `known`, so that no older result replaces a newer one.
     reading: tokio::sync::Mutex<()>,
 }
@@ -30,7 +34,12 @@ pub struct StoredToken {
 
 impl TokenStore {
     pub(super) fn new(rules: TokenRules) -> Self {
-        Self { rules, known: Mutex::default(), reading: tokio::sync::Mutex::default() }
+        Self {
+            rules,
+            known: Mutex::default(),
+            refused: Mutex::default(),
+            reading: tokio::sync::Mutex::default(),
+        }
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeMap<String, Arc<StoredToken>>> {
@@ -66,24 +75,61 @@ impl TokenStore {
         slot.get().cloned()
     }
 
-    /// Reads all tokens, and forgets those that are deleted.
-    pub async fn load(&self, client: &ZkClient) -> Result<(), Error> {
-        let mut ids = children(client, TOKENS, false).await?;
-        ids.extend(self.known().keys().cloned());
+    fn refused(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn unreadable_paths(&self) -> Vec<String> {
+        self.refused().iter().map(|id| DelegationToken::path(id)).collect()
+    }
+
+    pub async fn retry_unreadable(&self, client: &ZkClient) -> Result<(), Error> {
+        let ids = self.refused().iter().cloned().collect();
         self.reload(client, ids).await
     }
 
+    /// Reads the changed tokens, or all tokens if a notification is unknown.
+    pub async fn apply_changes(
+        &self,
+        client: &ZkClient,
+        notifications: Option<Vec<Bytes>>,
+    ) -> Result<(), Error> {
+        let Some(notifications) = notifications else { return self.load(client).await };
+        let ids = notifications.iter().map(|id| String::from_utf8_lossy(id).into_owned()).collect();
+        self.reload(client, ids).await
+    }
+
+    /// Reads all tokens, and forgets those that are deleted.
+    pub async fn load(&self, client: &ZkClient) -> Result<(), Error> {
+        // A deleted token must end even if the folder may not be listed.
+        let listed = children(client, TOKENS, false).await;
+        let mut ids: Vec<String> = self.known().keys().cloned().collect();
+        ids.extend(listed.iter().flatten().cloned());
+        self.reload(client, ids).await?;
+        listed.map(drop)
+    }
+
     /// Reads these tokens again.
-    pub async fn reload(&self, client: &ZkClient, mut ids: Vec<String>) -> Result<(), Error> {
+    async fn reload(&self, client: &ZkClient, mut ids: Vec<String>) -> Result<(), Error> {
         ids.sort_unstable();
         ids.dedup();
-        let paths = ids.iter().map(|id| DelegationToken::path(id)).collect();
+        let reads = ids.iter().map(|id| async move {
+            unless_refused(get(client, &DelegationToken::path(id), false).await)
+        });
+        let reads: Vec<_> = reads.collect();
         let _reading = self.reading.lock().await;
-        let nodes = get_all(client, paths, false).await?;
+        let nodes = try_join_bounded(reads).await?;
         let mut known = self.known();
         for (id, node) in ids.into_iter().zip(nodes) {
             known.remove(&id);
-            let Some((data, stat)) = node else {
+            if node.is_some() {
+                self.refused().remove(&id);
+            } else if self.refused().insert(id.clone()) {
+                error!(
+                    "{TOKENS}/{id} may not be read by this broker, so no client can log in with it: correct its ACL"
+                );
+            }
+            let Some((data, stat)) = node.flatten() else {
                 continue;
             };
 

@@ -14,11 +14,25 @@ pub const AUTHORIZER_LINE: &str =
 pub enum Problem {
     /// All voters name an authorizer, and the broker's file does not.
     MissingAuthorizer,
+    /// The path of ACLs, settings or a token that the broker may not read, or cannot parse.
+    UnreadableZnode(String),
 }
 
 impl Problem {
     pub fn to_finding(&self, broker: i32) -> Finding {
         match self {
+            Self::UnreadableZnode(path) => {
+                let effect = match path.split('/').collect::<Vec<_>>()[..] {
+                    [_, "config", "topics" | "brokers", ..] => "keeps all records that these settings are for",
+                    [_, "config", "users"] | [_, "config", "users", _] | [_, "delegation_token", ..] => "refuses the logins that are stored there",
+                    [_, "config", ..] => "does not apply these settings",
+                    _ => "admits only super users to the resources of these ACLs",
+                };
+                Rule::UnreadableZnode.error(
+                    format!("broker {broker} cannot read the znode {path}, so it {effect}"),
+                    "search that broker's log for this path: it has the cause and the remedy",
+                )
+            }
             Self::MissingAuthorizer => Rule::Authorizer.warning(
                 format!(
                     "all controllers name an authorizer and broker {broker} does not, so all clients may read and write its \

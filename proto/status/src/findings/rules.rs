@@ -72,6 +72,7 @@ rules! {
     Certificate: Some("cert"), Some("certificate");
     ClientCertificate: Some("client-cert"), Some("client-certificate");
     Rights: Some("rights"), None;
+    UnreadableZnode: Some("unreadable-znode"), None;
     Authorizer: Some("authorizer"), None;
     MyId: Some("myid"), None;
     MyIdTwice: Some("myid-twice"), None;

@@ -43,6 +43,14 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| kafka(f).problems = [(2, vec![Problem::MissingAuthorizer])].into(),
         "broker 2 does not",
     ),
+    (
+        "unreadable-znode",
+        |f| {
+            kafka(f).problems =
+                [(2, vec![Problem::UnreadableZnode("/config/users/a".into())])].into()
+        },
+        "refuses the logins",
+    ),
     ("client-cert", |f| kafka(f).ending_clients = vec![(-1, "CN=a".into())], "CN=a has expired"),
     (
         "partitions",

@@ -25,7 +25,7 @@ use crate::session_ender::SessionEnder;
 type Token = CreateDelegationTokenResponse;
 
 /// A new connection for each request: sessions of PLAIN are short here.
-fn user(addr: SocketAddr, name: &str) -> RawKafka {
+pub(super) fn user(addr: SocketAddr, name: &str) -> RawKafka {
     let mut client = RawKafka::connect(addr).unwrap();
     client.call(1, &handshake("PLAIN")).unwrap();
     authenticate(&mut client, format!("\0{name}\0{name}").into_bytes()).unwrap();
@@ -48,11 +48,11 @@ fn log_in(
     Some((client, answer.session_lifetime_ms))
 }
 
-fn is_valid(addr: SocketAddr, token: &Token) -> bool {
+pub(super) fn is_valid(addr: SocketAddr, token: &Token) -> bool {
     log_in(addr, Mechanism::Sha256, &token.token_id, &token.hmac).is_some()
 }
 
-fn create(mut client: RawKafka, owner: Option<&str>, renewer: (&str, &str)) -> Token {
+pub(super) fn create(mut client: RawKafka, owner: Option<&str>, renewer: (&str, &str)) -> Token {
     let request = CreateDelegationTokenRequest {
         owner_principal_type: owner.map(|_| "User".into()),
         owner_principal_name: owner.map(Into::into),

@@ -2,6 +2,7 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 mod delegation;
+mod notifications;
 mod provider;
 mod strimzi;
 

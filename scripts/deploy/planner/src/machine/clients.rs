@@ -96,7 +96,7 @@ impl Host {
             .with_session(async |client| acls::read_all(client).await.ok())
             .ok_or(Failure::NoAcls)?
         {
-            authorizer.acls.set(&resource, entries.unwrap_or_default());
+            authorizer.acls.set(&resource, entries.ok_or(Failure::NoAcls)?);
         }
 
         let mut command = Command::new("journalctl");

@@ -67,6 +67,8 @@ pub struct Settings {
     dynamic_broker: BTreeMap<String, String>,
     /// keys of TLS, SASL and the authorizer that ZooKeeper had at the start, decrypted
     pub(super) stored: BTreeMap<String, String>,
+    /// keys in force whose variables were replaced, with their texts as they were written
+    pub(super) with_variables: BTreeMap<String, String>,
     /// from the format of a node's folders
     pub(super) initial_voters: Option<InitialVoters>,
 }
@@ -98,6 +100,13 @@ impl Settings {
         let mut overrides = self.overrides.clone();
         let done = file.replace_values(expand).and_then(|()| overrides.replace_values(expand));
         done.map_err(|(key, why)| self.invalid_value_error(&key, why))?;
+
+        for entry in self.file.iter().chain(self.overrides.iter()) {
+            self.with_variables.remove(&entry.key);
+            if entry.value.contains("${") {
+                self.with_variables.insert(entry.key.clone(), entry.value.clone());
+            }
+        }
         self.file = file;
         self.overrides = overrides;
         Ok(self)

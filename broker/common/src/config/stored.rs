@@ -63,6 +63,10 @@ pub fn needs_listener(name: &str) -> bool {
     of_stores.iter().any(|begin| name.starts_with(begin)) && keys::broker_key(name).is_some()
 }
 
+fn is_of_store(name: &str) -> bool {
+    needs_listener(strip_listener_prefix(name).unwrap_or(name))
+}
+
 /// Whether the value of a key is stored encrypted.
 pub fn is_password(name: &str) -> bool {
     keys::broker_keys().any(|key| key.kind == Kind::Password && name.ends_with(key.name))
@@ -130,6 +134,20 @@ impl Settings {
         stored.or_else(|| self.text_in(Source::Static, name))
     }
 
+    /// Returns these settings with the key stores and trust stores that their providers supply now.
+    pub(super) fn with_fresh_stores(&self) -> Result<Self, ConfigError> {
+        let providers = Providers::new(|key| self.text_in(Source::Static, key));
+        let providers = providers.map_err(|(key, why)| self.invalid_value_error(&key, why))?;
+
+        let mut fresh = self.clone();
+        for (name, text) in self.with_variables.iter().filter(|(name, _)| is_of_store(name)) {
+            let expanded =
+                providers.expand(text).map_err(|why| self.invalid_value_error(name, why))?;
+            fresh.stored.insert(name.clone(), expanded.unwrap_or_else(|| text.clone()));
+        }
+        Ok(fresh)
+    }
+
     /// Names of the stored keys of TLS and SASL that are in force.
     pub fn stored_names(&self) -> Vec<&str> {
         self.stored.keys().map(String::as_str).collect()
@@ -181,6 +199,14 @@ impl Settings {
         value: Option<&str>,
     ) -> Result<(), NeedsRestart> {
         let forms = forms_of(name);
+
+        // A request repeats the variable of a store in order to have it read again.
+        let in_force = forms.iter().find(|form| self.protection_text(form).is_some());
+        let written = in_force.and_then(|form| self.with_variables.get(form));
+        if is_of_store(name) && written.is_some_and(|text| value.map(trim) == Some(trim(text))) {
+            return Ok(());
+        }
+
         let general = if self.is_client_auth_of_sasl(name) {
             None
         } else {
@@ -221,6 +247,7 @@ impl KafkaConfig {
         let providers = Providers::new(|key| settings.text_in(Source::Static, key));
         let providers = providers.map_err(|(key, why)| settings.invalid_value_error(&key, why))?;
         let mut stored = Configs::new();
+        let mut with_variables = settings.with_variables.clone();
         let mut warnings = Vec::new();
         for (name, text) in configs {
             let is_in_clear = is_password(name) && !password_encoder::is_encoded(text);
@@ -250,6 +277,10 @@ impl KafkaConfig {
                 text.clone()
             };
             let expanded = providers.expand(&text).map_err(|why| refuse(name, &why))?;
+            with_variables.remove(name);
+            if expanded.is_some() {
+                with_variables.insert(name.clone(), text.clone());
+            }
             stored.insert(name.clone(), expanded.unwrap_or(text));
         }
 
@@ -261,6 +292,7 @@ impl KafkaConfig {
         }
 
         self.settings.stored = stored;
+        self.settings.with_variables = with_variables;
         // Stored providers would let a request choose the files that the broker reads. Without them, a variable would
         // become a password or a user as it is written.
         let settings = &self.settings;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use proto::java::text::{is_word, trim};
 use proto_security::java_security::TRUST_MANAGERS;
 use proto_security::kafka::ssl;
-use proto_security::tls::{ClientAuth, Connector, Settings as TlsSettings, TlsError};
+use proto_security::tls::{Audience, ClientAuth, Connector, Settings as TlsSettings, TlsError};
 
 use super::broker::KafkaConfig;
 use super::listeners::EndPoint;
@@ -139,7 +139,18 @@ impl KafkaConfig {
         &self,
         listener: &EndPoint,
     ) -> Result<(TlsSettings, PrincipalRules), ConfigError> {
-        read(&self.settings, listener)
+        let (mut tls, rules) = read(&self.settings, listener)?;
+        let is_of_quorum =
+            self.node.as_ref().is_some_and(|node| node.listener_name == listener.name);
+        if is_of_quorum || listener.name == self.inter_broker_listener {
+            tls.audience = Audience::Peers;
+        }
+        Ok((tls, rules))
+    }
+
+    /// The TLS of a listener, with the texts that the providers supply now.
+    pub fn read_fresh_tls_settings(&self, listener: &EndPoint) -> Result<TlsSettings, ConfigError> {
+        Ok(read(&self.settings.with_fresh_stores()?, listener)?.0)
     }
 
     fn find_tls_key(

@@ -9,7 +9,7 @@ use proto::java::text::{is_word, trim};
 use proto::zk::acl::perms;
 use proto_client::zk_client::{ClientConfig, JaasLoginError, LoginProperties, OwnedAcl, ZkClient};
 use proto_security::kafka::ssl::{self, SslError};
-use proto_security::tls::{Connector, HostRule, Revocation, Settings, TlsError, Usage};
+use proto_security::tls::{Audience, Connector, HostRule, Revocation, Settings, TlsError, Usage};
 
 use super::paths;
 use crate::config::node::Node;
@@ -275,6 +275,7 @@ fn tls_connector(config: &KafkaConfig) -> Result<Option<Connector>, ProtectionEr
 
 /// The client in Apache's Kafka always allows reverse lookups.
 fn new_connector(settings: Settings) -> Result<Connector, TlsError> {
+    let settings = Settings { audience: Audience::Servers, ..settings };
     Connector::for_zookeeper("connections to ZooKeeper", settings, HostRule::apache(true))
 }
 

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use broker_common::config::stored;
 use proto::kafka::Refusal;
 
 use super::Call;
 use super::alter_configs::invalid_request;
-
-const STORE_KEYS: [&str; 2] = ["ssl.keystore.location", "ssl.truststore.location"];
+use crate::service::Broker;
 
 /// Reloads each listener whose store is among the `keys` of a request for the broker `resource`.
 pub(super) async fn reload_stores(
@@ -18,12 +18,11 @@ pub(super) async fn reload_stores(
 ) -> Result<(), Refusal> {
     let listeners = keys.iter().filter_map(|name| {
         let (listener, key) = name.strip_prefix("listener.name.")?.split_once('.')?;
-        STORE_KEYS.contains(&key).then(|| listener.to_owned())
+        stored::needs_listener(key).then(|| listener.to_owned())
     });
     for listener in listeners.collect::<BTreeSet<String>>() {
         let broker = call.broker.clone();
-        let read = tokio::task::spawn_blocking(move || broker.reload_stores(&listener)).await;
-        let read = read.map(|read| read.map_err(|error| error.to_string()));
+        let read = tokio::task::spawn_blocking(move || reload_listener(&broker, &listener)).await;
         read.unwrap_or_else(|error| Err(error.to_string())).map_err(|why| {
             invalid_request(format!(
                 "Invalid config value for resource ConfigResource(type=BROKER, name='{resource}'): {why}"
@@ -31,4 +30,21 @@ pub(super) async fn reload_stores(
         })?;
     }
     Ok(())
+}
+
+/// Blocks on the files.
+fn reload_listener(broker: &Broker, listener: &str) -> Result<(), String> {
+    let config = broker.config();
+    let point = config.listeners.iter().find(|point| point.name.eq_ignore_ascii_case(listener));
+    let Some((point, acceptor)) = point.zip(broker.acceptor(listener)) else { return Ok(()) };
+    let settings = config.read_fresh_tls_settings(point).map_err(|error| error.to_string())?;
+
+    // Both directions get the new trust store, even if the certificate stays.
+    let mut reloaded = acceptor.live().reload(settings.clone());
+    if point.name == config.inter_broker_listener {
+        if let Some(connector) = &config.peer_security.tls {
+            reloaded = reloaded.and(connector.live().reload(settings));
+        }
+    }
+    reloaded.map_err(|error| error.to_string())
 }

@@ -220,23 +220,9 @@ impl Broker {
         acceptors.insert(listener.to_lowercase(), acceptor);
     }
 
-    /// Reads the key store and the trust store of a listener again. Blocks on the files.
-    pub(crate) fn reload_stores(
-        &self,
-        listener: &str,
-    ) -> Result<(), proto_security::tls::TlsError> {
-        let acceptors = self.acceptors.lock().unwrap_or_else(PoisonError::into_inner);
-        let acceptor = acceptors.get(listener).cloned();
-        drop(acceptors);
-        acceptor.map_or(Ok(()), |acceptor| acceptor.live().reload())?;
-        let config = self.config();
-        let is_for_brokers = config.inter_broker_listener.eq_ignore_ascii_case(listener);
-        if !is_for_brokers {
-            return Ok(());
-        }
-
-        let connector = config.peer_security.tls.as_ref();
-        connector.map_or(Ok(()), |connector| connector.live().reload())
+    /// Returns the TLS of a listener, whose name is in lower case.
+    pub(crate) fn acceptor(&self, listener: &str) -> Option<Arc<Acceptor>> {
+        self.acceptors.lock().unwrap_or_else(PoisonError::into_inner).get(listener).cloned()
     }
 
     /// The configuration of this moment: dynamic changes replace it.

@@ -5,7 +5,7 @@ use proto::java::text::{is_word, trim};
 use proto_runtime::process::java_options::kafka_property;
 
 use crate::tls::{
-    ClientAuth, NoLists, Password, Revocation, Setting, Settings, Source, StoreSettings,
+    Audience, ClientAuth, NoLists, Password, Revocation, Setting, Settings, Source, StoreSettings,
     WeakAlgorithms,
 };
 
@@ -135,6 +135,7 @@ pub fn settings_without_java_options(
     let ciphers = get("ssl.cipher.suites").unwrap_or_default();
     let ciphers = ciphers.split(',').map(|name| trim(name).to_owned());
     Ok(Settings {
+        audience: Audience::Clients,
         key_store,
         trust_store,
         client_auth,

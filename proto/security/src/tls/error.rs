@@ -28,6 +28,9 @@ pub enum TlsError {
     NoKeyStore,
     #[error("a client with TLS needs a trust store")]
     NoTrustStore,
+    /// The other files are in force.
+    #[error("{0}")]
+    KeptCertificate(String),
     #[error("cannot start the thread for handshakes: {0}")]
     Thread(io::Error),
 }
@@ -65,7 +68,7 @@ impl TlsError {
             Self::NoUsableKey { cause, .. } if cause.is_wrong_password() => {
                 &[KeyPassword, KeyStorePassword, KeyStore]
             }
-            Self::KeyStore(_) | Self::NoUsableKey { .. } => &[KeyStore],
+            Self::KeyStore(_) | Self::NoUsableKey { .. } | Self::KeptCertificate(_) => &[KeyStore],
             Self::TrustStore(error) if error.is_about_password() => {
                 &[TrustStorePassword, TrustStore]
             }

@@ -20,6 +20,7 @@
 //! | `revocation` | files and URLs with lists of revoked certificates | `URICertStore` |
 //! | `keys`, `groups` | own keys, signature schemes, key exchange | `SignatureScheme`, `NamedGroup` |
 //! | `reload` | changed files, certificates that end | `FileChangeWatcher` |
+//! | `renewal`, `kept` | whether a new certificate may replace the current one, and the doctor's note if not | |
 //! | `clients` | the ends of clients' certificates | |
 //! | `host` | whether a certificate is for the peer's host, in ZooKeeper | `ZKTrustManager` |
 //! | `own` | the faults that peers will find in a side's own certificate | `SslEngineValidator` |
@@ -44,6 +45,7 @@ mod groups;
 mod hash;
 mod host;
 mod jks;
+pub mod kept;
 mod keys;
 pub mod name;
 mod own;
@@ -53,6 +55,7 @@ mod pkcs12;
 mod pkix;
 mod records;
 mod reload;
+mod renewal;
 mod revocation;
 mod settings;
 mod store;
@@ -70,7 +73,7 @@ pub use pkix::{Cause, Crl, Feature, Rejection, Trust, Usage, WeakAlgorithms, che
 pub use records::{Progress, Records};
 pub use reload::{Live, describe_expiry};
 pub use revocation::{NoLists, Revocation};
-pub use settings::{ClientAuth, Password, Settings, Source, StoreSettings};
+pub use settings::{Audience, ClientAuth, Password, Settings, Source, StoreSettings};
 pub use store::{KeyEntry, Store};
 pub use wire::{Received, Wire};
 

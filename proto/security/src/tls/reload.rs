@@ -1,5 +1,6 @@
 //! A configuration made of files, made again when their contents change (Java: `FileChangeWatcher`, which misses
-//! the links that Kubernetes swaps). Bad files leave the previous configuration in use.
+//! the links that Kubernetes swaps). Bad files leave the previous configuration in use. A new certificate that would not work
+//! leaves only the previous one in use, and each look judges it again.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -8,12 +9,15 @@ use arc_swap::ArcSwap;
 use proto_runtime::process::clock::now_ms;
 use ring::digest::{Context, SHA256};
 use rustls::pki_types::CertificateDer;
+use rustls::sign::CertifiedKey;
 
 use super::certificate::{Fields, Summary};
 use super::clients::{Clients, warning_step};
 use super::error::TlsError;
+use super::kept;
 use super::name::format_name;
 use super::pkix::Usage;
+use super::renewal::find_regression;
 use super::settings::{Material, Settings, read_file};
 use super::verify::PeerCheck;
 
@@ -41,12 +45,29 @@ impl<C> std::fmt::Debug for Live<C> {
 
 struct Current<C> {
     config: Arc<C>,
+    keys: Vec<Arc<CertifiedKey>>,
     peers: Arc<PeerCheck>,
     own: Vec<Summary>,
     trusted: Vec<Summary>,
 }
 
+impl<C> Current<C> {
+    fn new(config: C, material: Material) -> Self {
+        let (own, trusted) = material.summaries();
+        Self { config: Arc::new(config), keys: material.keys, peers: material.peers, own, trusted }
+    }
+}
+
+/// The content of the files, while their certificate may not replace the current one.
+struct Waiting {
+    material: Material,
+    reason: String,
+}
+
 struct Watched {
+    /// with the texts that providers have supplied at the last request
+    settings: Settings,
+    waiting: Option<Waiting>,
     /// of the files that were read last, good or bad
     digest: Vec<u8>,
     /// certificates that were warned about, with the days left at that time
@@ -64,14 +85,22 @@ impl<C: Send + Sync + 'static> Live<C> {
         // Before the files are read: what changes meanwhile is seen by the next look.
         let digest = hash_files(&settings);
         let name = name.into();
-        let current = load(&name, &settings, make)?;
+        let material = read(&name, &settings)?;
+        let current = Current::new(make(&settings, &material)?, material);
+        let watched = Watched {
+            settings: settings.clone(),
+            waiting: None,
+            digest,
+            warned: Vec::new(),
+            of_lists: Vec::new(),
+        };
         Ok(Self {
             name,
             settings,
             make,
             current: ArcSwap::from_pointee(current),
             clients: Mutex::default(),
-            watched: Mutex::new(Watched { digest, warned: Vec::new(), of_lists: Vec::new() }),
+            watched: Mutex::new(watched),
         })
     }
 
@@ -126,43 +155,95 @@ impl<C: Send + Sync + 'static> Live<C> {
         self.clients().days_left(now())
     }
 
-    /// Reads the files again now. After an error the former certificates stay in use.
-    pub fn reload(&self) -> Result<(), TlsError> {
+    /// Reads the stores of `settings` now. After an error the former certificates stay in use.
+    pub fn reload(&self, settings: Settings) -> Result<(), TlsError> {
         let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
-        let digest = hash_files(&self.settings);
-        self.replace_current()?;
+        let digest = hash_files(&settings);
+        self.install(read(&self.name, &settings)?, &mut watched)?;
         watched.digest = digest;
+        watched.settings = settings;
+        self.log_read_files();
+
+        let kept = watched.waiting.as_ref().map(|waiting| waiting.reason.clone());
+        kept.map_or(Ok(()), |reason| Err(TlsError::KeptCertificate(reason)))
+    }
+
+    fn log_read_files(&self) {
+        let files: Vec<_> = self.settings.files().map(|file| file.display().to_string()).collect();
+        tracing::info!("{}: read again: {}", self.name, files.join(", "));
+    }
+
+    /// Puts the trust store and the lists in force, and the keys unless their certificate is worse than the current one.
+    fn install(&self, mut material: Material, watched: &mut Watched) -> Result<(), TlsError> {
+        let former = self.current.load_full();
+        let regression = former
+            .keys
+            .first()
+            .and_then(|own| find_regression(&self.settings, &own.cert, &material, now()));
+        let waiting = regression.zip(self.settings.key_store.as_ref()).map(|(fault, store)| Waiting {
+            material: material.clone(),
+            reason: format!(
+                "the running server keeps its former certificate instead of the one in {}, because the new {fault}",
+                store.source.name()
+            ),
+        });
+        if waiting.is_some() {
+            material.keys.clone_from(&former.keys);
+        }
+
+        let current = Current::new((self.make)(&self.settings, &material)?, material);
+        self.log_new_certificates(&former.own, &current.own);
+        self.current.store(Arc::new(current));
+
+        let reason = waiting.as_ref().map(|waiting| waiting.reason.as_str());
+        if reason != watched.waiting.as_ref().map(|waiting| waiting.reason.as_str()) {
+            kept::set(&self.name, reason);
+            if let Some(reason) = reason {
+                tracing::warn!("{}: {reason}. A start takes the new one as it is", self.name);
+            }
+        }
+        watched.waiting = waiting;
         Ok(())
     }
 
-    fn replace_current(&self) -> Result<(), TlsError> {
-        let current = load(&self.name, &self.settings, self.make)?;
+    fn log_new_certificates(&self, former: &[Summary], current: &[Summary]) {
         let name = &self.name;
-        let former = self.current.load();
-        for own in current.own.iter().filter(|own| !former.own.contains(own)) {
+        for own in current.iter().filter(|own| !former.contains(own)) {
             let day = super::format_date(own.not_after);
             tracing::info!("{name}: new certificate {}, valid until {day}", own.subject);
         }
-        let files: Vec<_> = self.settings.files().map(|file| file.display().to_string()).collect();
-        tracing::info!("{name}: read again: {}", files.join(", "));
-        self.current.store(Arc::new(current));
-        Ok(())
+
+        let is_kept = |host: &String| {
+            current.iter().any(|own| own.names.contains(host) || own.matches_host(host))
+        };
+        for host in former.iter().flat_map(|own| &own.names).filter(|host| !is_kept(host)) {
+            tracing::warn!(
+                "{name}: the new certificate is no longer for {host}, so clients that use this name refuse it"
+            );
+        }
     }
 
     /// Reads the files again if one of them has changed. True when a new configuration is in use.
     pub fn reload_if_changed(&self) -> bool {
         let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
-        let digest = hash_files(&self.settings);
+        let digest = hash_files(&watched.settings);
         let mut is_new = false;
         if digest != watched.digest {
             watched.digest = digest;
-            match self.replace_current() {
-                Ok(()) => is_new = true,
+            let material = read(&self.name, &watched.settings);
+            match material.and_then(|material| self.install(material, &mut watched)) {
+                Ok(()) => {
+                    self.log_read_files();
+                    is_new = true;
+                }
                 Err(error) => tracing::error!(
                     "{}: {error}. The certificates that were read before stay in use until the files are good",
                     self.name
                 ),
             }
+        } else if let Some(material) = watched.waiting.as_ref().map(|one| one.material.clone()) {
+            // The dates of either certificate may have come.
+            is_new = self.install(material, &mut watched).is_ok() && watched.waiting.is_none();
         }
 
         let of_lists = self.current.load().peers.list_warnings(now());
@@ -233,18 +314,12 @@ pub fn describe_expiry(summary: &Summary, days: i64) -> String {
     }
 }
 
-fn load<C>(
-    name: &str,
-    settings: &Settings,
-    make: fn(&Settings, &Material) -> Result<C, TlsError>,
-) -> Result<Current<C>, TlsError> {
+fn read(name: &str, settings: &Settings) -> Result<Material, TlsError> {
     let material = settings.read()?;
-    let config = Arc::new(make(settings, &material)?);
     for note in &material.notes {
         tracing::warn!("{name}: {note}");
     }
-    let (own, trusted) = material.summaries();
-    Ok(Current { config, peers: material.peers, own, trusted })
+    Ok(material)
 }
 
 /// Of the contents of all files; one that cannot be read counts as its error.

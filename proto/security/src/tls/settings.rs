@@ -79,6 +79,17 @@ pub enum ClientAuth {
     Need,
 }
 
+/// The peers to which a side shows its certificate. They decide which checks a renewed one has to pass.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Audience {
+    /// The clients of this server, whose trust stores are unknown.
+    Clients,
+    /// The servers of the same cluster, in both directions.
+    Peers,
+    /// The servers whose client this server is.
+    Servers,
+}
+
 /// One side's settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
@@ -94,6 +105,7 @@ pub struct Settings {
     pub ciphers: Vec<String>,
     pub weak: WeakAlgorithms,
     pub revocation: Revocation,
+    pub audience: Audience,
 }
 
 impl Default for Settings {
@@ -108,12 +120,13 @@ impl Default for Settings {
             ciphers: Vec::new(),
             weak: WeakAlgorithms::default(),
             revocation: Revocation::default(),
+            audience: Audience::Clients,
         }
     }
 }
 
 /// Contents of the files.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Material {
     pub(super) keys: Vec<Arc<CertifiedKey>>,
     pub(super) trusted: Option<Vec<CertificateDer<'static>>>,

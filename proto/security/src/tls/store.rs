@@ -6,6 +6,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use super::certificate::{Fields, is_certificate};
 use super::der::{Der, INTEGER, SEQUENCE};
 use super::error::StoreError;
+use super::pkix::may_have_signed;
 use super::{jks, pem, pkcs12};
 
 /// Contents of a store.
@@ -87,10 +88,13 @@ pub(super) fn build_chain(
     all: &[CertificateDer<'static>],
 ) -> Vec<CertificateDer<'static>> {
     let mut chain = vec![first];
-    while let Some(last) = chain.last().and_then(|last| Fields::read(last)) {
-        let issuer = all.iter().find(|candidate| {
-            Fields::read(candidate).is_some_and(|fields| fields.subject == last.issuer)
-        });
+    while let Some(last) = chain.last() {
+        // An authority that was renewed keeps its name, and may keep its key.
+        let issuers = all.iter().filter(|candidate| may_have_signed(candidate, last));
+        let has_expired = |der: &&CertificateDer<'_>| {
+            Fields::read(der).is_some_and(|fields| fields.not_after() < super::reload::now())
+        };
+        let issuer = issuers.min_by_key(has_expired);
         match issuer {
             Some(issuer) if !chain.contains(issuer) => chain.push(issuer.clone()),
             _ => break,

@@ -110,12 +110,22 @@ impl PeerCheck {
         usage: Usage,
     ) -> Result<(), Error> {
         let chain = [std::slice::from_ref(leaf), intermediates].concat();
+        let verdict = self.verify_without_fetch(&chain, usage, seconds(now));
+        verdict.map_err(|rejection| Untrusted::Chain(Box::new(rejection)).into())
+    }
+
+    /// Judges a chain by the lists that are at hand.
+    pub(super) fn verify_without_fetch(
+        &self,
+        chain: &[CertificateDer<'_>],
+        usage: Usage,
+        now: i64,
+    ) -> Result<(), Rejection> {
         let cached = |url: &str| self.fetcher.as_ref()?.cached(url);
         let points = self.fetcher.is_some().then_some(&cached as Points<'_>);
-        let trust = &self.trust;
-        match trust.verify_with_points(&chain, usage, seconds(now), points) {
+        match self.trust.verify_with_points(chain, usage, now, points) {
             Err(rejection) if !matches!(rejection.cause, Cause::ListNotFetched { .. }) => {
-                Err(Untrusted::Chain(Box::new(rejection)).into())
+                Err(rejection)
             }
             _ => Ok(()),
         }

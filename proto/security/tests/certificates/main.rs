@@ -14,6 +14,7 @@ mod mutations;
 mod names;
 mod pool;
 mod refusals;
+mod renewal;
 mod revocation;
 #[allow(dead_code, unreachable_pub, reason = "shared with the other tests")]
 #[path = "../../../../integration-tests/harness/src/rng.rs"]

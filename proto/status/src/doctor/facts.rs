@@ -195,6 +195,8 @@ pub struct Machine {
     pub version: String,
     pub installed_ms_ago: i64,
     pub certificates: BTreeSet<Certificate>,
+    /// a sentence for each new certificate that a running server has not taken
+    pub kept_certificates: BTreeSet<String>,
     pub ensemble: Ensemble,
     pub deletions: Vec<Deletion>,
     pub set_aside: Vec<SetAside>,

@@ -164,6 +164,7 @@ pub(super) fn read_tls_settings(
         tls12,
         tls13,
         ciphers: ciphers.filter(|name| !name.is_empty()).collect(),
+        ..TlsSettings::default()
     })
 }
 

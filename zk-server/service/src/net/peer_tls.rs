@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use proto_runtime::net::resolver;
 use proto_security::tls::{
-    Acceptor, Connector, Duplex, HostError, HostRule, Refusal, Remote, Settings, Summary, TlsError,
-    is_tls,
+    Acceptor, Audience, Connector, Duplex, HostError, HostRule, Refusal, Remote, Settings, Summary,
+    TlsError, is_tls,
 };
 use tokio::net::TcpStream;
 
@@ -78,10 +78,10 @@ impl PeerTls {
         let failed = |error| key_places.start_error(error, place);
         let silence = Duration::from_millis(*silence_ms);
         let name = "TLS between servers";
+        let settings = Settings { audience: Audience::Peers, ..settings.clone() };
         Ok(Some(Self {
             acceptor: Acceptor::new(name, settings.clone(), silence, None).map_err(failed)?,
-            connector: Connector::for_zookeeper(name, settings.clone(), *host_rule)
-                .map_err(failed)?,
+            connector: Connector::for_zookeeper(name, settings, *host_rule).map_err(failed)?,
             host_rule: *incoming_rule,
             dials_with_tls: *is_dialled,
             accepts_plain_text: *is_unified,
@@ -92,6 +92,7 @@ impl PeerTls {
     pub(super) fn for_voter(settings: Settings) -> Result<Self, TlsError> {
         const SILENCE: Duration = Duration::from_secs(5);
         let name = "the controller's listener";
+        let settings = Settings { audience: Audience::Peers, ..settings };
         Ok(Self {
             acceptor: Acceptor::new(name, settings.clone(), SILENCE, None)?,
             connector: Connector::new(name, settings)?,

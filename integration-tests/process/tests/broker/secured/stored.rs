@@ -421,3 +421,41 @@ fn validator_without_keys_ends_the_start() {
     assert!(!broker.wait().success());
     assert!(broker.log().contains("sasl.oauthbearer.jwks.endpoint.url"), "{}", broker.log());
 }
+
+#[test]
+fn request_reloads_the_pem_of_a_provider_unless_its_certificate_is_worse() {
+    let lab = Lab::new("SSL");
+    let folder = lab.dir.path().join("tls");
+    let authority = Authority::new(&folder);
+    authority.certify("host", "/CN=first", "IP:127.0.0.1,DNS:former", 99);
+    let [key, chain] =
+        ["key", "crt"].map(|end| format!("${{dir:{}:host.{end}}}", folder.display()));
+    lab.add(&format!(
+        "config.providers=dir\nconfig.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider\n\
+         password.encoder.secret={SECRET}\nssl.keystore.type=PEM\nssl.keystore.key={key}\nssl.keystore.certificate.chain={chain}"
+    ));
+    let process = lab.config.start();
+    let reload = || lab.alter("listener.name.ssl.ssl.keystore.key", Some(&key));
+    let is_named_by_doctor = || {
+        let mut doctor = Command::new(binary("kafka-tools"));
+        doctor.args(["kafka-doctor", "--config"]).arg(lab.dir.path().join("b/server.properties"));
+        run(doctor, b"").stdout.contains("keeps its former certificate")
+    };
+    let shows = |name: &str| {
+        let mut client = Command::new("openssl");
+        client.args(["s_client", "-connect", &lab.port.addr().to_string()]);
+        let output = run(client, b"").stdout;
+        output.lines().any(|line| line.starts_with("subject=") && line.ends_with(name))
+    };
+
+    for (from, to) in [("ca.key", "host.key"), ("ca.pem", "host.crt")] {
+        std::fs::copy(authority.path(from), authority.path(to)).unwrap();
+    }
+    assert_eq!(reload(), ErrorCode::INVALID_REQUEST);
+    assert!(shows("first") && is_named_by_doctor());
+
+    authority.certify("host", "/CN=second", "IP:127.0.0.1", 99);
+    assert_eq!(reload(), ErrorCode::NONE);
+    assert!(shows("second") && !is_named_by_doctor());
+    wait_until("the warning", || process.log().contains("is no longer for former"));
+}

@@ -200,6 +200,47 @@ pub fn check_own_chain(
     path.check_rules(weak, now, &mut budget)
 }
 
+/// Checks the dates of the first certificate, and of the authorities below the root.
+pub(super) fn check_dates(chain: &[CertificateDer<'_>], now: i64) -> Result<(), Rejection> {
+    let links = read_chain(chain)?;
+    let leaf = &links[0];
+    leaf.check_validity(now).map_err(|cause| reject(leaf, cause))?;
+
+    for link in links[1..].iter().filter(|link| !link.is_self_issued()) {
+        let of_link =
+            |cause| Rejection { authority: Some(link.subject_text()), ..reject(leaf, cause) };
+        link.check_validity(now).map_err(of_link)?;
+    }
+    Ok(())
+}
+
+pub(super) fn check_usage(chain: &[CertificateDer<'_>], usage: Usage) -> Result<(), Rejection> {
+    let leaf = &read_chain(chain)?[0];
+    leaf.check_usage(usage).map_err(|cause| reject(leaf, cause))
+}
+
+/// Refuses a self-signed certificate that is not among the `trusted` ones.
+pub(super) fn check_signer(
+    chain: &[CertificateDer<'_>],
+    trusted: &[CertificateDer<'_>],
+) -> Result<(), Rejection> {
+    let leaf = &read_chain(chain)?[0];
+    let is_trusted = trusted.iter().any(|der| der.as_ref() == leaf.der);
+    if !is_trusted && may_have_signed(leaf.der, leaf.der) {
+        return Err(reject(leaf, Cause::SelfSigned));
+    }
+    Ok(())
+}
+
+/// Whether a certificate has the name and the signature of an issuer. With an unsupported algorithm, the name decides.
+pub(super) fn may_have_signed(issuer: &[u8], certificate: &[u8]) -> bool {
+    let (Some(issuer), Some(link)) = (Link::read(issuer), Link::read(certificate)) else {
+        return false;
+    };
+    link.issuer == issuer.subject
+        && issuer.key().and_then(|key| link.is_signed_by(key)) != Ok(false)
+}
+
 fn reject(leaf: &Link<'_>, cause: Cause) -> Rejection {
     Rejection { subject: leaf.subject_text(), authority: None, cause }
 }

@@ -64,6 +64,8 @@ pub enum Cause {
     Broken(Feature),
     #[error("{0}, which is not supported: replace it")]
     Unsupported(Feature),
+    #[error("is self-signed, and the trust store does not have it")]
+    SelfSigned,
     #[error("may not sign certificates: its basicConstraints do not have CA:TRUE")]
     NotAuthority,
     #[error("may not sign certificates: its keyUsage does not have keyCertSign")]

@@ -24,6 +24,11 @@ pub(super) fn check_certificates(facts: &Facts) -> Vec<Finding> {
             found.push(Rule::Certificate.error(&fault.sentence, command).on_machine(machine));
         }
 
+        for sentence in &machine.kept_certificates {
+            let command = "complete the renewal before you restart this server, because a start takes the store as it is";
+            found.push(Rule::Certificate.warning(sentence, command).on_machine(machine));
+        }
+
         for one in &machine.certificates {
             let Some(level) = certificate_level(one.days_left) else {
                 continue;

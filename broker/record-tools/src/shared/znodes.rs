@@ -46,6 +46,12 @@ pub async fn connect_with(
 ) -> Result<(ZkClient, ZkEvents), Failure> {
     let mut config = ClientConfig::new(hosts, session_timeout);
     apply_login_and_tls(&mut config, tls_file).map_err(|error| Failure(error.to_string()))?;
+    open(config, refusal).await
+}
+
+/// Connects with the caller's own settings.
+pub async fn open(config: ClientConfig, refusal: &str) -> Result<(ZkClient, ZkEvents), Failure> {
+    let hosts = &config.connect.clone();
     let (client, events) =
         ZkClient::connect(config).map_err(|error| Failure::new(error.to_string()))?;
     let mut waited = client.wait_connected(WARN_AFTER).await;

@@ -10,6 +10,7 @@ use broker_common::security::{
     AclEntry, AclFilter, Operation, PatternType, Permission, Principal, Resource, ResourceType,
     acl_warning,
 };
+use broker_common::zk::protection::apply_login_and_tls;
 use kafka_record_tools::errors;
 use kafka_record_tools::errors::Failure;
 use kafka_record_tools::shared::controllers::{self, Controllers, NEEDS_BROKER};
@@ -20,7 +21,7 @@ use proto::kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use proto::kafka::messages::describe_acls::DescribeAclsRequest;
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::Cluster;
-use proto_client::zk_client::ZkClient;
+use proto_client::zk_client::{ClientConfig, ZkClient};
 
 use self::options::{Options, Wanted};
 
@@ -89,16 +90,32 @@ async fn execute(options: &Options, asks_controllers: bool) -> Result<(), Failur
         return store.execute(options).await;
     }
 
-    let connect = options.authorizer_properties.iter().rev();
-    let mut connect = connect.filter_map(|property| property.split_once('='));
-    let Some((_, hosts)) = connect.find(|(name, _)| name.trim() == "zookeeper.connect") else {
+    let property = |key: &str| {
+        let mut all = options.authorizer_properties.iter().filter_map(|one| one.split_once('='));
+        all.rfind(|(name, _)| name.trim() == key).map(|(_, value)| value.trim())
+    };
+    let Some(hosts) = property("zookeeper.connect") else {
         return Err(Failure::new("--authorizer-properties needs zookeeper.connect=host:port"));
     };
 
-    let refusal = "Timed out waiting for connection while in state: CONNECTING";
+    let mut config = ClientConfig::new(hosts, znodes::CONNECT_TIMEOUT);
     let tls_file = options.zk_tls_config_file.as_deref();
-    let timeout = znodes::CONNECT_TIMEOUT;
-    let (client, _events) = znodes::connect_with(tls_file, hosts.trim(), timeout, refusal).await?;
+    apply_login_and_tls(&mut config, tls_file).map_err(|error| Failure(error.to_string()))?;
+
+    // A certificate may only serve to connect, and the brokers could not change the znodes that are reserved for it.
+    let reserves_znodes = match property("zookeeper.set.acl") {
+        Some(text) => text
+            .to_lowercase()
+            .parse()
+            .map_err(|_| Failure::new("zookeeper.set.acl must be true or false"))?,
+        None => config.has_login(),
+    };
+    if !reserves_znodes {
+        config.acls = None;
+    }
+
+    let refusal = "Timed out waiting for connection while in state: CONNECTING";
+    let (client, _events) = znodes::open(config, refusal).await?;
     let done = Store::ZooKeeper(client.clone()).execute(options).await;
     client.close().await;
     done

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::certificates::Authority;
 use harness::peers::{JavaBroker, recorded};
-use harness::proc::{Port, binary, run};
+use harness::proc::{Port, binary, run, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
 use proto_client::zk_client::{ClientConfig, Login, ZkClient};
 
@@ -18,6 +18,11 @@ const PROVIDER: &str = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuth
 
 /// A server with the user kafka, and the option by which a client logs in as it.
 fn start_zookeeper(dir: &Path) -> (ZkServer, String) {
+    let (config, option) = configure_zookeeper(dir);
+    (config.start_ours(), option)
+}
+
+fn configure_zookeeper(dir: &Path) -> (ZkConfig, String) {
     let [server, client] = ["server", "client"].map(|name| dir.join(format!("{name}.jaas")));
     let users = format!("Server {{ {MODULE} user_kafka=\"secret\"; }};\n");
     std::fs::write(&server, users).unwrap();
@@ -26,7 +31,7 @@ fn start_zookeeper(dir: &Path) -> (ZkServer, String) {
     let config = ZkConfig::new(&dir.join("zk"));
     std::fs::create_dir_all(dir.join("zk")).unwrap();
     let option = "java.security.auth.login.config";
-    let server = config.line(PROVIDER).property(option, server.to_str().unwrap()).start_ours();
+    let server = config.line(PROVIDER).property(option, server.to_str().unwrap());
     (server, format!("-D{option}={}", client.display()))
 }
 
@@ -157,6 +162,20 @@ fn broker_reaches_zookeeper_with_tls() {
     let process = config.start();
     RawKafka::connect(config.addr()).unwrap().await_leaders("topic");
     assert!(!process.log().contains("secret"));
+
+    for (topic, option) in
+        [("open", ""), ("reserved", " --authorizer-properties zookeeper.set.acl=true")]
+    {
+        let line = format!(
+            "kafka-acls --authorizer-properties zookeeper.connect={connect}{option} --add --allow-principal User:a --topic {topic}"
+        );
+        let mut tool = Command::new(binary("kafka-tools"));
+        tool.args(line.split(' '))
+            .arg("--zk-tls-config-file")
+            .arg(dir.path().join("kafka/server.properties"));
+        run(tool, b"").success();
+    }
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.unwrap().block_on(async {
         let plain = ClientConfig::new(&server.connect_string(), Duration::from_secs(30));
@@ -164,6 +183,29 @@ fn broker_reaches_zookeeper_with_tls() {
         let (acl, _) = plain.get_acl("/brokers/topics/topic").await.unwrap();
         let own = acl.iter().any(|acl| acl.scheme == "x509" && acl.id == "CN=broker");
         assert!(own, "{acl:?}");
+        assert!(plain.set_data("/kafka-acl/Topic/open", None, -1).await.is_ok());
+        assert!(plain.set_data("/kafka-acl/Topic/reserved", None, -1).await.is_err());
         assert!(plain.delete("/brokers/topics/topic", -1).await.is_err());
     });
+}
+
+#[test]
+fn refused_login_is_repeated_once_a_second() {
+    let dir = tempfile::tempdir().unwrap();
+    let (zookeeper, option) = configure_zookeeper(dir.path());
+    let server = zookeeper.start_ours();
+    let config = BrokerConfig::new(&dir.path().join("kafka"), 0, &server.connect_string(), &[]);
+    let process = config.start_with(&[("KAFKA_OPTS", Path::new(&option))]);
+
+    let users = format!("Server {{ {MODULE} user_kafka=\"changed\"; }};\n");
+    std::fs::write(dir.path().join("server.jaas"), users).unwrap();
+    drop(server);
+    let _server = zookeeper.start_ours();
+
+    let count_tries = || process.log().matches("the login to ZooKeeper has failed").count();
+    wait_until("a refused login", || count_tries() > 0);
+    let begun = Instant::now();
+    let before = count_tries();
+    wait_until("three further logins", || count_tries() >= before + 3);
+    assert!(begun.elapsed() >= Duration::from_secs(1));
 }

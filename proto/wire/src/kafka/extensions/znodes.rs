@@ -10,8 +10,6 @@ pub const MISSED_DELETIONS: &str = "/brokers/missed_deletions";
 pub const CLOCK_PROBE_PREFIX: &str = "/brokers/clock-";
 /// A znode that a controller creates and deletes within its election. The parent's `cversion` counts these elections.
 pub const ELECTION_MARK: &str = "/controller_epoch/knows_eligible";
-/// Parent of the settings of groups.
-pub const GROUP_CONFIGS: &str = "/config/groups";
 /// The entity type of groups, below `/config` and in the notifications of `/config/changes`.
 pub const GROUP_ENTITY_TYPE: &str = "groups";
 

@@ -150,6 +150,10 @@ fn copy(source: &Folders, to: &Path, keep: Option<usize>) -> Result<(), ToolErro
         to.display(),
         copied.end.0
     );
+    // The files of a member that is down look like those of a running one.
+    if let Some(time_ms) = copied.end_time_ms {
+        out!("The last transaction is of {}.", format_time(time_ms));
+    }
     for path in &copied.removed {
         out!("Removed {}", path.display());
     }

@@ -42,6 +42,8 @@ pub struct Copied {
     pub transactions: u64,
     /// the zxid at which the backup ends
     pub end: Zxid,
+    /// time of the last transaction in its logs
+    pub end_time_ms: Option<i64>,
     /// remarks for the operator
     pub notes: Vec<String>,
     pub removed: Vec<PathBuf>,
@@ -68,6 +70,11 @@ pub fn back_up(source: &Folders, dir: &Path, keep: Option<usize>) -> Result<Copi
     let mut copied = Copied::default();
     let after = find_start(source, &mut snapshots, &backup, &mut manifest, &mut copied.notes)?;
 
+    // A full disk gets its room first.
+    if let Some(count) = keep {
+        copied.removed = purge(&backup.log_dir, &mut manifest, count)?;
+    }
+
     let kept = backup.snapshots()?;
     let newest_kept = kept.last().map(|file| file.zxid);
     snapshots.retain(|file| {
@@ -86,8 +93,9 @@ pub fn back_up(source: &Folders, dir: &Path, keep: Option<usize>) -> Result<Copi
     manifest.list_new_files(&backup.log_dir)?;
 
     if let Some(count) = keep {
-        copied.removed = purge(&backup.log_dir, &mut manifest, count)?;
+        copied.removed.extend(purge(&backup.log_dir, &mut manifest, count)?);
     }
+    copied.end_time_ms = find_boundary(&backup, &|_| true)?.last.map(|last| last.time);
     Ok(copied)
 }
 

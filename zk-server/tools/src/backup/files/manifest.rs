@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 
 use proto_runtime::process::files::{self, Access};
@@ -127,10 +127,30 @@ impl Manifest {
 
         let path = dir.join(MANIFEST);
         let staged = staging_path(&path);
-        let write =
-            || files::replace(&path, &staged, &serde_json::to_vec_pretty(self)?, Access::Default);
+        let write = || {
+            let text = serde_json::to_vec_pretty(self)?;
+            match files::replace(&path, &staged, &text, Access::Default) {
+                Err(full) if full.kind() == io::ErrorKind::StorageFull => {
+                    overwrite(&path, text).or(Err(full))
+                }
+                replaced => replaced,
+            }
+        };
         write().map_err(StoreError::io("write", &path))
     }
+}
+
+/// Writes a manifest into the blocks of a longer one. Nothing could be removed from a disk without any free block otherwise.
+fn overwrite(path: &Path, mut text: Vec<u8>) -> io::Result<()> {
+    let mut file = File::options().write(true).open(path)?;
+    let size = file.metadata()?.len() as usize;
+    if text.len() > size {
+        return Err(io::ErrorKind::StorageFull.into());
+    }
+
+    text.resize(size, b' ');
+    file.write_all(&text)?;
+    file.sync_all()
 }
 
 /// Lists the files that a server reads: snapshots, logs and epochs.

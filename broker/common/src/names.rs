@@ -56,6 +56,17 @@ pub const RESTORE_COPIED: &str = "restore.copied";
 pub const INVENTORY: &str = "partition-inventory";
 /// The content of that file after a restore: a partition without a folder has no records in the backup.
 pub const RESTORED_INVENTORY: &str = "version 1\nrestored\n";
+/// Start of the name of an empty file in a restored log. The offset from which it may differ from the original follows.
+pub const UNCONFIRMED_FROM: &str = "unconfirmed-from-";
+
+/// Returns the coordinator's partition for a group or a transactional id.
+///
+/// Java's `Utils.abs(name.hashCode) % count`: all brokers and old clients rely on it.
+pub fn partition_for(name: &str, count: i32) -> i32 {
+    let hash = proto::java::text::hash_code(name);
+    let positive = if hash == i32::MIN { 0 } else { hash.abs() };
+    positive % count.max(1)
+}
 
 /// Topics that only the coordinators write to (Java: `Topic.isInternal`).
 pub fn is_internal(topic: &str) -> bool {

@@ -19,12 +19,12 @@ pub mod runtime;
 pub mod storage;
 mod timers;
 
+pub use broker_common::names::partition_for;
 pub use machine::{
     AgeSource, AppendId, Content, Effect, KeyValue, Machine, Now, Producer, Stored, Token,
 };
 pub(crate) use outbox::Outbox;
 pub use partitions::Partitions;
-pub use partitions::partition_for;
 pub(crate) use timers::{Entry, Timers};
 
 /// Items of one collection that a machine visits when it checks its invariants. Tests of large states run with these checks,

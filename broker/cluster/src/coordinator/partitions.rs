@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use broker_common::ids::LeaderEpoch;
+use broker_common::names::partition_for;
 use proto::kafka::ErrorCode;
 
 enum Ownership<L> {
@@ -110,13 +111,6 @@ impl<L: Default> Partitions<L> {
         let mut ours = self.ours.values();
         ours.any(|o| matches!(o, Ownership::Loading { .. }))
     }
-}
-
-/// Java's `Utils.abs(name.hashCode) % count`: all brokers and old clients rely on it.
-pub fn partition_for(name: &str, count: i32) -> i32 {
-    let hash = proto::java::text::hash_code(name);
-    let positive = if hash == i32::MIN { 0 } else { hash.abs() };
-    positive % count.max(1)
 }
 
 #[cfg(test)]

@@ -13,10 +13,11 @@ use broker_storage::partition::follower::{
 };
 use broker_storage::shard::{Partition, Role};
 use bytes::Bytes;
-use proto::records::{BatchHeader, V2_OVERHEAD};
+use proto::records::{BatchHeader, Batches, V2_OVERHEAD};
 use tracing::warn;
 
 use super::fork_search::{Comparison, compare_batches};
+use super::restored::{self, Verdict};
 
 /// One thing to do to one log.
 #[derive(Debug)]
@@ -44,6 +45,10 @@ pub(super) enum Work {
     },
     /// changes nothing: the leader has sent this batch for an offset that the log has already
     Compare(i64, Box<BatchHeader>),
+    /// the leader has sent these batches for this offset of a restored log
+    CompareRestored(i64, Bytes),
+    /// the leader has no batch to compare below this offset
+    ConfirmBelow(i64),
     /// the leader has other records from this offset on
     CutAtFork(i64),
     /// the leader has deleted the records below this offset, and may have had others there
@@ -65,6 +70,8 @@ pub(super) struct Done {
     pub(super) compared: bool,
     /// after a comparison: its result, if the log has a batch to compare
     pub(super) comparison: Option<Comparison>,
+    /// the next offset of a restored log that has to be compared
+    pub(super) unconfirmed_from: Option<i64>,
     pub(super) has_room: bool,
     /// The next fetch would acknowledge records that have to be on the disk first.
     pub(super) needs_sync: bool,
@@ -146,6 +153,8 @@ pub(super) fn apply(
             let own = read_header(log, offset)?;
             comparison = own.map(|own| compare_batches(offset, &own, &leaders));
         }
+        Work::CompareRestored(from, records) => compare_restored(log, from, &records, now_ms)?,
+        Work::ConfirmBelow(offset) => log.confirm_below(offset)?,
         Work::CutAtFork(offset) => truncate(log, offset, now_ms)?,
         Work::BeginAt(offset) => restart_log_at(log, offset, now_ms)?,
         Work::CutByEpoch(leader) => {
@@ -160,6 +169,7 @@ pub(super) fn apply(
         }
         Work::CutToBounds { start, end } => {
             compared = false;
+            log.confirm_below(start)?;
             match cut_to_bounds(start, end, log.log_end()) {
                 Range::Keep => {}
                 Range::Cut(offset) => truncate(log, offset, now_ms)?,
@@ -175,16 +185,36 @@ pub(super) fn apply(
         }
     }
 
+    // A cut may have removed all that was left to compare.
+    partition.log.confirm_below(0)?;
+
     let log = &partition.log;
     Ok(Done {
         log: OwnLog { start: log.log_start(), end: log.log_end(), last_epoch: log.latest_epoch() },
         compared,
         comparison,
+        unconfirmed_from: log.unconfirmed_from(),
         has_room: partition.has_room(),
         needs_sync: partition.needs_sync(),
         awaits_sync_to_join: partition.awaits_sync_to_join(),
         later_epoch,
     })
+}
+
+fn compare_restored(log: &mut Log, from: i64, records: &[u8], now_ms: i64) -> Result<(), LogError> {
+    let leaders = Batches::new(records).map_while(Result::ok).map(|batch| batch.header);
+    let own = log.log_start()..log.log_end();
+    match restored::compare(from, leaders, &own, |offset| read_header(log, offset))? {
+        Verdict::SameBelow(offset) => log.confirm_below(offset),
+        Verdict::DiffersFrom(offset) => {
+            warn!(
+                "The restored log of {} differs from its leader's, and is fetched again from offset {offset}",
+                log.name()
+            );
+            truncate_to(log, offset, now_ms)?;
+            log.confirm_below(offset)
+        }
+    }
 }
 
 /// Sets all records aside, and continues with an empty log at `offset`.

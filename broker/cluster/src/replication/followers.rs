@@ -2,6 +2,7 @@
 //! requested of the leader for each in this session. No I/O; time is an argument. Mirrors the partition states of
 //! kafka.server.AbstractFetcherThread.
 
+mod comparisons;
 mod partition;
 
 use std::collections::BTreeSet;
@@ -17,14 +18,13 @@ use broker_storage::shard::Throttle;
 use hashbrown::HashMap;
 use proto::kafka::messages::fetch::{FetchPartition, PartitionData};
 use proto::kafka::{ErrorCode, Uuid};
-use proto::records::BatchHeader;
 use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 
 use super::apply::{Done, Work};
 use super::fetch_notes::FetchNotes;
 use super::fetch_session::{Changes, FetchSession};
-use super::fork_search::{Comparison, SearchStep};
+use super::fork_search::SearchStep;
 use super::lag_diagnosis::LagSummary;
 use super::offset_queries::{Asked, Question};
 use partition::{Failures, FollowedPartition, LeaderOffsets};
@@ -46,9 +46,6 @@ const PERSISTENT_FAILURES: u32 = 5;
 
 /// Number of such failures if the leader's metadata differs. With the default backoff, a slow disk has 10 s to create its logs.
 const PERSISTENT_METADATA_FAILURES: u32 = 17;
-
-/// Number of answers without a batch after which a search takes it for removed. Earlier answers may have been full or throttled.
-const MAX_EMPTY_ANSWERS: u32 = 30;
 
 /// The pause after `failures` failures, up to `most` (replica.fetch.backoff.ms).
 pub(super) fn backoff_after(failures: u32, most: Duration) -> Duration {
@@ -86,6 +83,8 @@ impl Step {
             Work::Compare(offset, _) => Self::Compare(*offset),
             Work::CutAtFork(_)
             | Work::BeginAt(_)
+            | Work::CompareRestored(..)
+            | Work::ConfirmBelow(_)
             | Work::CutByEpoch(_)
             | Work::CutToHighWatermark
             | Work::CutToBounds { .. } => Self::Cut,
@@ -438,6 +437,9 @@ impl Followers {
         if followed.search_step() == SearchStep::Compare(asked) {
             return self.read_for_search(partition, asked, &data, now);
         }
+        if followed.unconfirmed_from == Some(asked) {
+            return self.read_for_restored(partition, asked, &data, now);
+        }
 
         let follower = followed.follower.as_mut().filter(|f| f.expects_offset(asked))?;
         let notes = FetchNotes::from_tags(&data.unknown_tags);
@@ -508,40 +510,6 @@ impl Followers {
             requested_start,
             deletions: notes.deletions,
         })
-    }
-
-    /// Applies the answer to a fetch of a batch that the log has already.
-    fn read_for_search(
-        &mut self,
-        partition: &TopicPartition,
-        offset: i64,
-        data: &PartitionData,
-        now: Instant,
-    ) -> Option<Work> {
-        let followed = self.partitions.get_mut(partition)?;
-        let search = followed.search.as_mut()?;
-        let header = data.records.bytes().and_then(|bytes| BatchHeader::parse(bytes).ok()?);
-        match (data.error_code, header) {
-            (ErrorCode::NONE, Some(header)) => {
-                return Some(Work::Compare(offset, Box::new(header)));
-            }
-            (ErrorCode::NONE, None) if followed.failures.count >= MAX_EMPTY_ANSWERS => {
-                search.on_compared(offset, Comparison::NO_BATCH);
-                followed.failures = Failures::default();
-            }
-            (ErrorCode::OFFSET_OUT_OF_RANGE, _) => search.on_deleted(offset),
-            (code, _) => {
-                let why =
-                    format!("the leader has not sent offset {offset} for a comparison ({code:?})");
-                self.count_failure(partition, &why, failures_until_report(code), now);
-                return None;
-            }
-        }
-
-        followed.drop_finished_search();
-        // A session would leave out a second answer without records.
-        self.delay_until(partition, now);
-        None
     }
 
     /// Takes the result of a step on a log, and schedules the partition's next one.

@@ -17,6 +17,7 @@
 //! - Two logs that have a record with the same offset and epoch are equal up to it. So a follower compares its last epoch with
 //!   the leader's log, and cuts where they diverge. It cuts to its high watermark only if there is no epoch to compare.
 //!   An older ZooKeeper breaks that premise, so after its repair a follower also compares records (`fork_search.rs`).
+//!   A restored log breaks it too (`restored.rs`).
 //! - Log start <= high watermark <= log end holds on a follower too: it limits both offsets of its leader to its own log.
 //! - A leader's proposals never remove it from its ISR. At most one of them is pending.
 //!
@@ -63,6 +64,7 @@ mod offset_queries;
 pub mod recover_orders;
 pub mod repair_source;
 pub mod replica_manager;
+mod restored;
 pub mod sim;
 pub mod strays;
 #[cfg(test)]

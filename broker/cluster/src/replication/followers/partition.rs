@@ -33,6 +33,8 @@ pub(super) struct FollowedPartition {
     pub(super) follower: Option<Follower>,
     /// until its records are known to be the leader's, after a jump of the leader epoch
     pub(super) search: Option<ForkSearch>,
+    /// the next offset of a restored log that has to be compared
+    pub(super) unconfirmed_from: Option<i64>,
     /// what was last requested of the leader in this session; none: it does not know this partition
     pub(super) requested: Option<FetchPartition>,
     pub(super) leader_offsets: LeaderOffsets,
@@ -63,6 +65,7 @@ impl FollowedPartition {
             topic_id,
             follower: None,
             search: None,
+            unconfirmed_from: None,
             requested: None,
             leader_offsets: LeaderOffsets::UNKNOWN,
             first_start: None,
@@ -82,12 +85,13 @@ impl FollowedPartition {
     /// Returns the follower's next step. A search begins only when the epochs are compared, and a fetch that compares them
     /// could add the follower to the ISR.
     pub(super) fn next_action(&self, mut leader: LeaderFeatures) -> Option<Next> {
-        leader.compares_on_fetch &= self.search.is_none();
+        leader.compares_on_fetch &= self.search.is_none() && self.unconfirmed_from.is_none();
         let mut next = self.follower.as_ref()?.next_action(leader);
-        if let (Next::Fetch { offset, .. }, SearchStep::Compare(at)) =
-            (&mut next, self.search_step())
-        {
-            *offset = at;
+        if let Next::Fetch { offset, .. } = &mut next {
+            *offset = match self.search_step() {
+                SearchStep::Compare(at) => at,
+                _ => self.unconfirmed_from.unwrap_or(*offset),
+            };
         }
         Some(next)
     }
@@ -134,6 +138,7 @@ impl FollowedPartition {
     /// Advances the fork search and the follower after a successful step.
     pub(super) fn record_step(&mut self, step: Step, done: &Done) {
         self.has_room = done.has_room;
+        self.unconfirmed_from = done.unconfirmed_from;
         self.is_room_check_due = done.awaits_sync_to_join;
         self.is_missing_records &= !done.has_room;
 

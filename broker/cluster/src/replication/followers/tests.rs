@@ -17,6 +17,7 @@ fn ends_at(end: i64) -> Result<Done, LogError> {
         log,
         compared: true,
         comparison: None,
+        unconfirmed_from: None,
         has_room: true,
         needs_sync: false,
         awaits_sync_to_join: false,

@@ -8,10 +8,13 @@
 //! | `unread-offsets-N-M` | at each change, and before the removal | The log warns. |
 //! | `missed-from-N` | when the file is created | The follower does not append the batches. |
 //! | `purged-below-N` | by the next flush or compaction, or before a hold is given up | After a restart, an older copy of a follower may stay unnoticed. |
+//! | `unconfirmed-from-N` | by the restore, and after the removal | The replica neither leads nor fetches. |
 
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+
+use broker_common::names::UNCONFIRMED_FROM;
 
 use super::file;
 
@@ -31,6 +34,8 @@ pub(in crate::log) enum Marker {
     MissedFrom(i64),
     /// Compaction has purged deletions below this offset.
     PurgedBelow(i64),
+    /// From this offset on, a restored log may differ from the other replicas.
+    UnconfirmedFrom(i64),
 }
 
 impl Marker {
@@ -55,6 +60,7 @@ impl Marker {
             "unindexed-offsets-" => offsets().map(Self::Unindexed),
             "missed-from-" => offset().map(Self::MissedFrom),
             "purged-below-" => offset().map(Self::PurgedBelow),
+            UNCONFIRMED_FROM => offset().map(Self::UnconfirmedFrom),
             _ => None,
         }
     }
@@ -66,6 +72,7 @@ impl Marker {
             Self::DamagedSegment(base) => format!("damaged-segment-{base}"),
             Self::MissedFrom(offset) => format!("missed-from-{offset}"),
             Self::PurgedBelow(offset) => format!("purged-below-{offset}"),
+            Self::UnconfirmedFrom(offset) => format!("{UNCONFIRMED_FROM}{offset}"),
             Self::Unread(Range { start, end }) => format!("unread-offsets-{start}-{end}"),
             Self::Unindexed(Range { start, end }) => format!("unindexed-offsets-{start}-{end}"),
         })
@@ -93,7 +100,10 @@ pub(in crate::log) fn replace(
     let needs_sync = match new {
         Marker::LogStart(_) | Marker::DamagedSegment(_) | Marker::PurgedBelow(_) => false,
         Marker::SharedStart(_) => !is_renamed,
-        Marker::Unread(_) | Marker::Unindexed(_) | Marker::MissedFrom(_) => true,
+        Marker::Unread(_)
+        | Marker::Unindexed(_)
+        | Marker::MissedFrom(_)
+        | Marker::UnconfirmedFrom(_) => true,
     };
     if needs_sync { file::sync_dir(dir) } else { Ok(()) }
 }
@@ -127,6 +137,7 @@ mod tests {
             ("damaged-segment-40", Marker::DamagedSegment(40)),
             ("missed-from-8", Marker::MissedFrom(8)),
             ("purged-below-5", Marker::PurgedBelow(5)),
+            ("unconfirmed-from-6", Marker::UnconfirmedFrom(6)),
             ("unread-offsets-3-9", Marker::Unread(3..9)),
             ("unindexed-offsets-0-7", Marker::Unindexed(0..7)),
         ] {

@@ -17,6 +17,7 @@ mod invariants;
 mod limit;
 pub(super) mod offer;
 pub(super) mod read;
+mod restored;
 mod resume;
 mod retention;
 pub(super) mod set_aside;
@@ -44,6 +45,7 @@ use super::state::resume::Resume;
 use crate::mutants::{self, Mutant};
 use flush::FlushJob;
 use full_disk::FreeSpace;
+use restored::Unconfirmed;
 use set_aside::SetAsideState;
 use sole_isr::SoleIsr;
 
@@ -71,6 +73,7 @@ pub struct Log {
     /// Until the recovery point is here, each flush syncs the directory, because it may overtake the first one that does.
     dir_sync_end: i64,
     sole_isr: SoleIsr,
+    unconfirmed: Option<Unconfirmed>,
     /// The load has cut or hidden more than an interrupted write.
     has_lost_at_load: bool,
     /// a flush of everything below this offset was requested
@@ -105,6 +108,7 @@ impl Log {
             last_flush_ms: now_ms,
             dir_sync_end: 0,
             sole_isr: SoleIsr::default(),
+            unconfirmed: None,
             has_lost_at_load: false,
             flush_asked: recovery_point,
             flush_jobs: Vec::new(),

@@ -133,6 +133,8 @@ impl Partition {
         let now_ms = self.context.now_ms();
         self.is_of_former_topic = false;
         self.record_idle_followers();
+        // The log of a leader is the partition's history, whatever a restore has added.
+        self.log.confirm_below(end)?;
 
         match &mut self.role {
             Role::Leader(leader) => {

@@ -39,7 +39,10 @@ verify_backup() { # the brokers' defaults for topics...
     say "Warning: It does not have these files. If one turns logins on, put it back before the servers start:" "$(< "$last_run/unsaved")"
   has_records_of "$last_run" "$records_file" || compare_topics
 
-  warnings=$(grep '^Warning: ' "$work/tool.output") || return 0
+  ! warnings=$(grep '^Warning: The group' "$work/tool.output") ||
+    say "${warnings//start the brokers with/interrupt this before the servers start, and add --set}"
+
+  warnings=$(grep '^Warning: Retention' "$work/tool.output") || return 0
   say "$warnings" "The backup keeps them. To keep them in the cluster, interrupt this before the servers start, and add --set log.retention.ms=-1 or --set log.retention.bytes=-1." \
     "For a topic with its own limit, see \"Retention after a restore\" in docs/reference/deploy.md"
 }

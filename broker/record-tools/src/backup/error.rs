@@ -22,6 +22,10 @@ pub(super) enum BackupError {
     NoAction,
     #[error("--{action} needs --{option}")]
     MissingOption { action: &'static str, option: String },
+    #[error(
+        "--new-offset takes a partition of the topic and an offset, such as 0:1500, and not {0}"
+    )]
+    NoPosition(String),
     #[error("--{action} takes no --{option}")]
     UnfitOption { action: &'static str, option: String },
     #[error(transparent)]

@@ -12,7 +12,8 @@ use std::path::Path;
 
 use broker_common::meta_properties::FILE_NAME as META_FILE;
 use broker_common::names::{
-    INVENTORY, RESTORE_COPIED as COPIED, RESTORE_COPYING as COPYING, RESTORED_INVENTORY,
+    INVENTORY, OFFSETS_TOPIC, RESTORE_COPIED as COPIED, RESTORE_COPYING as COPYING,
+    RESTORED_INVENTORY,
 };
 use broker_common::node::QUORUM_FOLDER;
 use broker_common::node::storage::read_folder;
@@ -23,7 +24,6 @@ use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::folders;
 use proto_runtime::process::progress::{self, Unit};
 
-use super::Options;
 use super::error::{BackupError, Consequence};
 use super::manifest::{
     Backup, LOG_STARTS, Partition, State, Topic, error_at, lock, log_starts_text,
@@ -32,21 +32,31 @@ use super::manifest::{
 use super::restored_log::RestoredLog;
 use super::retention::{DEFAULTS, Defaults};
 use super::unsynced::Unsynced;
+use super::{Options, group_offsets};
 use crate::shared::settings::parse_key_values;
 
 const CONTINUE: &str = "The log directory is incomplete, so do not start the broker. Run the same command again to continue.";
+const REJOIN: &str = "One of Apache's brokers, or ours up to 1.4.0, must not rejoin running brokers with these logs: \
+    it would not notice where they differ from its leaders'.";
 
 /// The logs, by the name of their folder.
 type Chosen<'a> = BTreeMap<String, RestoredLog<'a>>;
 
-pub(super) fn run(backup: &Backup, to: &Path, options: &Options) -> Result<i32, BackupError> {
+pub(super) async fn run(backup: &Backup, to: &Path, options: &Options) -> Result<i32, BackupError> {
     check_target(backup, to)?;
     let is_restored = |topic: &Topic| {
         topic.state == State::Current || topic.state == State::Deleted && options.include_deleted
     };
 
     let topics = || backup.manifest.topics.iter().filter(|one| is_restored(one));
-    let chosen = plan_logs(backup, topics(), options)?;
+    let mut chosen = plan_logs(backup, topics(), options)?;
+    let groups = group_offsets::plan(backup, &Vec::from_iter(topics())).await?;
+    for commit in &groups.commits {
+        if let Some(log) = chosen.get_mut(&format!("{OFFSETS_TOPIC}-{}", commit.partition)) {
+            log.add_commit(commit)?;
+        }
+    }
+
     let bytes: u64 = chosen.values().map(RestoredLog::bytes).sum();
     let summary = format!("{} partition(s) with {bytes} bytes to {}", chosen.len(), to.display());
     if let Some(time_ms) = topics().map(|topic| topic.time_ms).max() {
@@ -64,6 +74,7 @@ pub(super) fn run(backup: &Backup, to: &Path, options: &Options) -> Result<i32, 
     if !options.include_deleted {
         print_deleted(backup);
     }
+    println!("{REJOIN}");
 
     if options.execute {
         let log_starts = log_starts_text(topics(), options.include_deleted);
@@ -83,6 +94,10 @@ pub(super) fn run(backup: &Backup, to: &Path, options: &Options) -> Result<i32, 
         println!("Restored {summary}.");
     } else {
         println!("Nothing was changed. Add --execute to restore.");
+    }
+
+    for warning in &groups.warnings {
+        println!("Warning: {warning}");
     }
 
     let errors = Vec::from_iter(chosen.into_values().filter_map(|log| log.damage));

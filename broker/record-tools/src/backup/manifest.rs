@@ -209,6 +209,9 @@ pub(super) struct Partition {
     /// The segments were read, and differ from this entry.
     #[serde(skip)]
     pub(super) is_damaged: bool,
+    /// The first segment has the name of the start offset, because a broker's log starts no earlier than that name.
+    #[serde(skip)]
+    pub(super) is_restored: bool,
     /// of all segments, with the omitted ones
     pub(super) bytes: u64,
     /// CRC-32C of all segments. That of a batch covers neither its offset nor its leader epoch.
@@ -236,8 +239,9 @@ pub(super) struct Prefix {
 }
 
 impl Partition {
+    /// Returns the entry of a restored log without batches.
     pub(super) fn starting_at(offset: i64) -> Self {
-        Self { start_offset: offset, end_offset: offset, ..Self::default() }
+        Self { start_offset: offset, end_offset: offset, is_restored: true, ..Self::default() }
     }
 
     pub(super) fn stored_bytes(&self) -> u64 {

@@ -27,6 +27,7 @@
 //! | `restore` | the plan to restore a topic, and its execution |
 //! | `log_dir` | the restore into a broker's log directory |
 //! | `restored_log` | one log of that restore |
+//! | `group_offsets` | the groups' offsets after that restore |
 //! | `retention` | the restored records that the brokers would delete |
 //! | `salvage` | the intact batches of a damaged log |
 //! | `set_aside` | the records that a broker has cut from a log and has kept |
@@ -42,6 +43,7 @@ mod copy;
 mod disks;
 mod error;
 mod generation;
+mod group_offsets;
 mod intact;
 mod log_dir;
 mod lost_markers;
@@ -134,6 +136,10 @@ options! {
             "Key of the restored topic that replaces the one in the backup",
         ).only_with(RESTORE),
         resume: bool = flag("Continue an interrupted restore of the topic").only_with(RESTORE),
+        new_offset: Vec<String> = takes_value(
+            "PARTITION:OFFSET",
+            "Only print the offset that a former one has in the restored topic",
+        ).only_with(RESTORE),
         restore_logs: Option<String> = takes_value(
             "DIR",
             "Print the plan to restore all logs into this empty log directory of a stopped broker",
@@ -242,7 +248,7 @@ async fn execute(options: &Options) -> Result<i32, BackupError> {
         return restore::run(&backup, name, options).await;
     }
     if let Some(log_dir) = log_dir {
-        return log_dir::run(&backup, &log_dir, options);
+        return log_dir::run(&backup, &log_dir, options).await;
     }
 
     if options.verify {

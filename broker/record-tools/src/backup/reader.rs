@@ -99,6 +99,7 @@ impl<'a> Reader<'a> {
 
         let is_name_right = match previous {
             Some(tail) if tail.segment == self.segment => true,
+            None if expected.is_restored && self.segment == expected.start_offset => true,
             _ if header.magic >= 2 => self.segment == header.offset,
             _ => (self.found.end_offset..=header.offset).contains(&self.segment),
         };

@@ -85,6 +85,14 @@ pub(super) async fn run(
         salvaged: Vec::new(),
     };
 
+    if !options.new_offset.is_empty() {
+        plan.scan_backup(backup, options.include_deleted)?;
+        for position in &options.new_offset {
+            println!("{}", plan.translate(position).await?);
+        }
+        return Ok(0);
+    }
+
     plan.configs.extend(parse_key_values(&options.config)?);
     let mut brokers = connect(options).await?;
     let mut effective = BTreeMap::new();
@@ -285,6 +293,26 @@ impl Plan<'_> {
         Ok(())
     }
 
+    /// Returns the new offset for a former `PARTITION:OFFSET`.
+    async fn translate(&self, position: &str) -> Result<i64, BackupError> {
+        let parsed = position.split_once(':').and_then(|(index, offset)| {
+            Some((self.surveys.get(index.parse::<usize>().ok()?)?, offset.parse::<i64>().ok()?))
+        });
+        let (survey, offset) =
+            parsed.ok_or_else(|| BackupError::NoPosition(position.to_owned()))?;
+
+        let mut earlier = 0;
+        let count = async |record: &Record<'_>, _| {
+            if record.offset >= offset {
+                return Ok(ControlFlow::Break(()));
+            }
+            earlier += 1;
+            Ok(ControlFlow::Continue(()))
+        };
+        survey.for_each_record(count).await?;
+        Ok(earlier)
+    }
+
     fn print(&self) {
         let name = &self.name;
         println!("Restore of {}", describe(self.topic));
@@ -319,6 +347,15 @@ impl Plan<'_> {
 
         for group in self.topic.groups.keys() {
             println!("commit the offsets of the group {group:?}, which must have no members");
+        }
+
+        let mut partitions = self.surveys.iter().zip(&self.topic.partitions);
+        if partitions.any(|(survey, saved)| survey.records as i64 != saved.end_offset) {
+            println!(
+                "Note: The records get new offsets, so a group that keeps its offsets in ZooKeeper would skip some. \
+                 `zkCli.sh ls /consumers` lists those groups. This command with --new-offset PARTITION:OFFSET prints the value for \
+                 `zkCli.sh set /consumers/GROUP/offsets/{name}/PARTITION VALUE`."
+            );
         }
 
         for warning in &self.suspended.warnings {

@@ -1,9 +1,16 @@
 //! The log that a broker gets of one partition: the backup's batches without the deleted ones.
+#![allow(clippy::disallowed_methods, reason = "owns the folder that the user names")]
 
+use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 
+use broker_common::names::UNCONFIRMED_FROM;
+use proto::records::{Batch, BatchBuilder, BatchOptions};
+
 use super::error::BackupError;
-use super::manifest::{Backup, Partition, Topic};
+use super::group_offsets::Commit;
+use super::manifest::{Backup, Partition, Topic, error_at};
 use super::reader::Reader;
 use super::retention::Retention;
 use super::salvage;
@@ -17,6 +24,10 @@ pub(super) struct RestoredLog<'a> {
     start: i64,
     /// the entry of the new log, unless the backup's log is damaged
     expected: Partition,
+    /// batches that follow those of the backup
+    added: Vec<Vec<u8>>,
+    /// the first offset at which the log may have an added batch, or lack one
+    unconfirmed_from: Option<i64>,
     pub(super) damage: Option<BackupError>,
     /// records that retention may delete at once
     pub(super) expired_records: i64,
@@ -39,12 +50,17 @@ impl<'a> RestoredLog<'a> {
             topic_id: topic.id.as_deref(),
             start,
             expected: Partition::starting_at(start),
+            added: Vec::new(),
+            unconfirmed_from: topic.is_skipped().then_some(0),
             damage: None,
             expired_records: 0,
         };
 
         match log.scan(retention) {
-            Err(error) if error.is_damage() => log.damage = Some(error),
+            Err(error) if error.is_damage() => {
+                log.damage = Some(error);
+                log.unconfirmed_from = Some(start);
+            }
             scanned => scanned?,
         }
         Ok(log)
@@ -60,6 +76,9 @@ impl<'a> RestoredLog<'a> {
             if header.next_offset() <= self.start {
                 continue;
             }
+            if header.offset > self.expected.end_offset || segments::may_be_own_marker(&batch) {
+                self.unconfirmed_from.get_or_insert(self.expected.end_offset);
+            }
             self.expected.count(&batch, choose_segment(&self.expected, header));
 
             // Retention deletes only from the start of a log.
@@ -69,7 +88,32 @@ impl<'a> RestoredLog<'a> {
                     i64::from(header.count).min(header.next_offset() - self.start);
             }
         }
+
+        if self.expected.end_offset < self.saved.end_offset
+            || !self.expected.open_transactions.is_empty()
+        {
+            self.unconfirmed_from.get_or_insert(self.expected.end_offset);
+        }
         self.expected.end_offset = self.saved.end_offset;
+        Ok(())
+    }
+
+    /// Adds a record to the end. Each broker's restore of this run gives it the same bytes.
+    pub(super) fn add_commit(&mut self, commit: &Commit) -> Result<(), BackupError> {
+        let base_offset = self.saved.end_offset + self.added.len() as i64;
+        let leader_epoch = self.saved.tail.map_or(0, |tail| tail.leader_epoch);
+        let mut builder = BatchBuilder::new(BatchOptions {
+            base_offset,
+            leader_epoch,
+            ..BatchOptions::default()
+        });
+        builder.append(commit.time_ms, Some(&commit.key), Some(&commit.value), std::iter::empty());
+        let bytes = builder.build()?;
+
+        let batch = Batch::first(&bytes)?.ok_or(BackupError::NoWholeBatch)?;
+        self.expected.count(&batch, choose_segment(&self.expected, &batch.header));
+        self.unconfirmed_from.get_or_insert(base_offset);
+        self.added.push(bytes);
         Ok(())
     }
 
@@ -95,13 +139,26 @@ impl<'a> RestoredLog<'a> {
         if self.damage.is_some() || Reader::verify(dir, &self.expected).is_err() {
             return Ok(false);
         }
-        segments::reset(dir, &self.expected, self.topic_id, unsynced).map(|()| true)
+        segments::reset(dir, &self.expected, self.topic_id, unsynced)?;
+        self.write_empty_files(dir).map_err(error_at(dir))?;
+        Ok(true)
     }
 
     pub(super) fn write(&self, dir: &Path, unsynced: &mut Unsynced) -> Result<(), BackupError> {
+        let mut writer = self.copy_batches(dir)?;
+        for bytes in &self.added {
+            writer.append(&Batch::first(bytes)?.ok_or(BackupError::NoWholeBatch)?)?;
+        }
+
+        let written = writer.finish(unsynced)?;
+        debug_assert!(self.damage.is_some() || written.tail == self.expected.tail);
+        self.write_empty_files(dir).map_err(error_at(dir))
+    }
+
+    fn copy_batches<'b>(&'b self, dir: &'b Path) -> Result<Writer<'b>, BackupError> {
         if self.damage.is_some() {
             let salvaged = salvage::copy_intact(&self.from, self.saved, self.start, dir)?;
-            return segments::reset(dir, &salvaged, self.topic_id, unsynced);
+            return Writer::open(dir, salvaged, self.topic_id);
         }
 
         let mut writer = Writer::open(dir, Partition::starting_at(self.start), self.topic_id)?;
@@ -112,9 +169,22 @@ impl<'a> RestoredLog<'a> {
             }
         }
         writer.partition.end_offset = self.saved.end_offset;
+        Ok(writer)
+    }
 
-        let written = writer.finish(unsynced)?;
-        debug_assert_eq!(written.tail, self.expected.tail);
+    /// Writes the files whose names tell a broker where the log starts, and what it has to compare.
+    fn write_empty_files(&self, dir: &Path) -> io::Result<()> {
+        // The first batch is too far from the start for one segment, or the log has none.
+        if segments::base_offsets(dir)?.first().is_some_and(|base| *base > self.start) {
+            File::create_new(segments::segment_path(dir, self.start))?;
+        }
+
+        if let Some(offset) = self.unconfirmed_from {
+            File::options()
+                .append(true)
+                .create(true)
+                .open(dir.join(format!("{UNCONFIRMED_FROM}{offset}")))?;
+        }
         Ok(())
     }
 }

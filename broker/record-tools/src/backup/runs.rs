@@ -24,7 +24,7 @@ const INHERITED_RUN: u32 = 0;
 #[serde(deny_unknown_fields)]
 pub(super) struct RunDetails {
     pub(super) time_ms: i64,
-    /// the brokers' values for the topics' keys of retention
+    /// the brokers' values for the retention of records and of offsets
     pub(super) defaults: BTreeMap<String, String>,
     /// the keys among them whose values are stored in ZooKeeper, and override the brokers' files
     pub(super) stored_keys: BTreeSet<String>,

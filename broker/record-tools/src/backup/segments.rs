@@ -77,6 +77,9 @@ pub(super) fn has_uncounted_bytes(dir: &Path, partition: &Partition) -> io::Resu
             Some(tail) if base == tail.segment => {
                 fs::metadata(segment_path(dir, base))?.len() > tail.segment_bytes
             }
+            None if partition.is_restored && base == partition.start_offset => {
+                fs::metadata(segment_path(dir, base))?.len() > 0
+            }
             _ => Some(base) != closing,
         };
         if is_uncounted {
@@ -131,6 +134,15 @@ impl Abort {
     }
 }
 
+/// Whether a batch has the bytes of a marker that the backup would write. A coordinator's marker may have them too.
+pub(super) fn may_be_own_marker(batch: &Batch<'_>) -> bool {
+    let header = &batch.header;
+    let producer = Producer { id: header.producer_id, epoch: header.producer_epoch };
+    let own =
+        Abort { producer, leader_epoch: header.leader_epoch, timestamp: header.max_timestamp };
+    header.is_control() && own.encode(header.offset).is_ok_and(|bytes| bytes == batch.bytes)
+}
+
 fn abort_markers(partition: &Partition) -> io::Result<Vec<Vec<u8>>> {
     let Some(Tail { leader_epoch, timestamp, .. }) = partition.tail else {
         return Ok(Vec::new());
@@ -155,15 +167,18 @@ pub(super) fn reset(
 
 /// Returns the base offset of the segment that gets the next batch.
 pub(super) fn choose_segment(partition: &Partition, header: &BatchHeader) -> i64 {
+    // A broker's index stores offsets relative to the segment's base, in 31 bits.
+    let fits = |base: i64| header.last_offset() - base <= i64::from(i32::MAX);
+
     if let Some(tail) = partition.tail {
-        // A broker's index stores offsets relative to the segment's base, in 31 bits.
-        let has_room = tail.segment_bytes < MAX_SEGMENT_BYTES
-            && header.last_offset() - tail.segment <= i64::from(i32::MAX);
+        let has_room = tail.segment_bytes < MAX_SEGMENT_BYTES && fits(tail.segment);
         // Pruning removes whole segments, so new records must not hold deleted ones back.
         let has_deleted = tail.segment.max(partition.start_offset) < partition.deleted_below;
         if has_room && !has_deleted {
             return tail.segment;
         }
+    } else if partition.is_restored && fits(partition.start_offset) {
+        return partition.start_offset.min(header.offset);
     }
 
     // A compressed message of the old formats has the offset of its last record.

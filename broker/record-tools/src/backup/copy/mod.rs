@@ -23,7 +23,7 @@ use super::intact::Replicas;
 use super::manifest::{Backup, Partition, State, Topic};
 use super::ranges::{self, Ranges};
 use super::runs::{self, RunDetails};
-use super::{Options, census, prune, retention, segments, topic_list, verify};
+use super::{Options, census, group_offsets, prune, retention, segments, topic_list, verify};
 use crate::shared::listing::is_stranded;
 use crate::shared::options::TopicFilter;
 
@@ -209,6 +209,12 @@ async fn run_pass(
     topics.sort_by(|a, b| a.name.cmp(&b.name));
     let listed: BTreeSet<&str> = topics.iter().map(name_of).chain(doubted).collect();
     mark_deleted(backup, |name| is_wanted(name) && !listed.contains(name));
+
+    if let Some(broker) = metadata.brokers.first() {
+        let key = group_offsets::RETENTION_KEY;
+        let value = brokers.fetch_broker_config(broker.node_id, key).await;
+        details.defaults.extend(value.map(|value| (key.to_owned(), value.to_string())));
+    }
 
     let disk = DiskGuard::new(brokers, backup.dir()).await;
     let mut run = Run {

@@ -5,6 +5,7 @@
     reason = "a test with real processes and files"
 )]
 
+mod consumers;
 mod nights;
 mod share_groups;
 mod source_damage;

@@ -26,7 +26,7 @@ use serde_json::Value;
 
 use super::{assert_lines, assert_private, assert_refused, copy, text, zk_backup};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 const LINES: [&str; 8] = [
     "zookeeper.session.timeout.ms=6000",
     "auto.create.topics.enable=false",
@@ -42,30 +42,30 @@ const LINES: [&str; 8] = [
 /// A record with its offset: timestamp, key, value and headers as text.
 type Found = (i64, String);
 
-struct Cluster {
+pub(super) struct Cluster {
     addrs: BTreeMap<i32, SocketAddr>,
-    client: Client,
+    pub(super) client: Client,
 }
 
 impl Cluster {
-    fn new(addrs: BTreeMap<i32, SocketAddr>) -> Self {
+    pub(super) fn new(addrs: BTreeMap<i32, SocketAddr>) -> Self {
         let client = Client::new(&addrs);
         Self { addrs, client }
     }
 
-    fn tool(&self, name: &str, args: &[&str]) -> Finished {
+    pub(super) fn tool(&self, name: &str, args: &[&str]) -> Finished {
         let mut command = Command::new(binary("kafka-tools"));
         let server = self.addrs[&2].to_string();
         command.args([name, "--bootstrap-server", &server]).args(args);
         run(command, b"")
     }
 
-    fn back_up(&self, dir: &Path) -> String {
+    pub(super) fn back_up(&self, dir: &Path) -> String {
         self.tool("kafka-backup", &["--to", text(dir)]).success()
     }
 
     /// Sends a request to the broker that `find` names, until it is accepted.
-    fn call<R: Request>(
+    pub(super) fn call<R: Request>(
         &mut self,
         (version, request): (i16, &R),
         find: impl Fn(&mut Client) -> Option<i32>,
@@ -80,7 +80,7 @@ impl Cluster {
         answer.unwrap()
     }
 
-    fn create(&mut self, topic: &str, leaders: &[i32], configs: &[(&str, &str)]) {
+    pub(super) fn create(&mut self, topic: &str, leaders: &[i32], configs: &[(&str, &str)]) {
         let replicas = leaders.iter().map(|id| vec![*id, id % 3 + 1, (id + 1) % 3 + 1]);
         let mut request = create_on(topic, replicas);
         let config = |(name, value): &(&str, &str)| CreatableTopicConfig {
@@ -100,7 +100,7 @@ impl Cluster {
     }
 
     /// Appends one batch to partition 0.
-    fn append(&mut self, topic: &str, values: &[&str], options: BatchOptions) {
+    pub(super) fn append(&mut self, topic: &str, values: &[&str], options: BatchOptions) {
         let mut builder = BatchBuilder::new(options);
         for (index, value) in values.iter().enumerate() {
             let header = Header { key: b"header", value: (index == 0).then_some(value.as_bytes()) };
@@ -118,7 +118,12 @@ impl Cluster {
     }
 
     /// Writes one record in a transaction, and commits it, aborts it or leaves it open. Returns its producer.
-    fn transact(&mut self, topic: &str, value: &str, commits: Option<bool>) -> (i64, i16) {
+    pub(super) fn transact(
+        &mut self,
+        topic: &str,
+        value: &str,
+        commits: Option<bool>,
+    ) -> (i64, i16) {
         let coordinator = |client: &mut Client| find_coordinator(client, topic);
         let init = InitProducerIdRequest {
             transactional_id: Some(topic.into()),
@@ -156,7 +161,7 @@ impl Cluster {
         (producer_id, producer_epoch)
     }
 
-    fn end_transaction(&mut self, topic: &str, producer: (i64, i16), committed: bool) {
+    pub(super) fn end_transaction(&mut self, topic: &str, producer: (i64, i16), committed: bool) {
         let end = EndTxnRequest {
             transactional_id: topic.into(),
             producer_id: producer.0,
@@ -196,7 +201,7 @@ impl Cluster {
     }
 
     /// Returns the group's committed offset in partition 0.
-    fn committed(&self, group: &str, topic: &str) -> Option<i64> {
+    pub(super) fn committed(&self, group: &str, topic: &str) -> Option<i64> {
         let described = self.tool("kafka-consumer-groups", &["--describe", "--group", group]);
         described.stdout.lines().find_map(|line| {
             match line.split_whitespace().collect::<Vec<_>>()[..] {

@@ -20,7 +20,7 @@ use proto::kafka::messages::metadata::MetadataRequest;
 use proto::zk::client::ConnectString;
 use proto_client::kafka_client::Security;
 use proto_client::wrong_port::{self, ZOOKEEPERS_PORT};
-use proto_client::zk_client::ZkClient;
+use proto_client::zk_client::{self, ZkClient};
 use proto_runtime::logging::STARTUP;
 use proto_runtime::net::listen::{self, OwnHosts};
 use proto_runtime::net::names;
@@ -127,25 +127,27 @@ pub(crate) async fn check_end_points(
     Ok(())
 }
 
+/// Reads the registrations of all brokers. One that cannot be decoded is `None`, and the controller warns about it.
+pub(crate) async fn read_registrations(
+    client: &ZkClient,
+    watch: bool,
+) -> Result<Vec<(i32, Option<BrokerInfo>)>, zk_client::Error> {
+    let names = access::children(client, paths::BROKER_IDS, watch).await?;
+    let ids: Vec<i32> = names.iter().filter_map(|id| id.parse().ok()).collect();
+    let paths = ids.iter().map(|id| paths::broker_id(*id)).collect();
+    let nodes = access::get_all(client, paths, false).await?;
+    let found = ids.into_iter().zip(nodes);
+    Ok(found.filter_map(|(id, node)| Some((id, BrokerInfo::decode(&node?.0).ok()))).collect())
+}
+
 /// Returns another broker that is registered with addresses of this one, and those addresses.
 async fn find_taken_end_points(
     client: &ZkClient,
     id: i32,
     info: &BrokerInfo,
 ) -> Result<Option<(i32, String)>, StartError> {
-    let live = access::children(client, paths::BROKER_IDS, false).await;
-    let others = live.map_err(to_start_error)?.into_iter();
-    for other in others.filter_map(|name| name.parse().ok()).filter(|other| *other != id) {
-        let node = access::get(client, &paths::broker_id(other), false).await;
-        let Some((data, _)) = node.map_err(to_start_error)? else {
-            continue;
-        };
-
-        // the controller warns about a registration that cannot be read
-        let Ok(theirs) = BrokerInfo::decode(&data) else {
-            continue;
-        };
-
+    for (other, theirs) in read_registrations(client, false).await.map_err(to_start_error)? {
+        let Some(theirs) = theirs.filter(|_| other != id) else { continue };
         let common = common_end_points(info, &theirs);
         if !common.is_empty() {
             return Ok(Some((other, common)));

@@ -2,12 +2,12 @@
 
 use broker_cluster::group::effect::GroupKind;
 use broker_common::config::group::GroupProtocol;
-use broker_common::zk::json::BrokerInfo;
-use broker_common::zk::{access, paths};
 use broker_service::service::Broker;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_status::findings::group_protocols;
 use tracing::{error, warn};
+
+use crate::addresses::read_registrations;
 
 /// Reads the protocols of all registered brokers, and sets the watch for the next broker that joins or leaves.
 pub(super) async fn read_protocols(client: &ZkClient, broker: &Broker) {
@@ -23,14 +23,9 @@ pub(super) async fn read_protocols(client: &ZkClient, broker: &Broker) {
 }
 
 async fn try_read_protocols(client: &ZkClient, broker: &Broker) -> Result<(), Error> {
-    let names = access::children(client, paths::BROKER_IDS, true).await?;
-    let ids: Vec<i32> = names.iter().filter_map(|id| id.parse().ok()).collect();
-    let paths = ids.iter().map(|id| paths::broker_id(*id)).collect();
-    let nodes = access::get_all(client, paths, false).await?;
-    let brokers = ids.into_iter().zip(nodes).filter_map(|(id, node)| {
-        let info = BrokerInfo::decode(&node?.0);
-        Some((id, info.map(|info| info.group_protocols).unwrap_or_default()))
-    });
+    let brokers = read_registrations(client, true).await?.into_iter();
+    let brokers =
+        brokers.map(|(id, info)| (id, info.map(|info| info.group_protocols).unwrap_or_default()));
 
     let before = broker.brokers_without(GroupProtocol::Consumer);
     broker.set_registered_protocols(brokers.collect());

@@ -1,4 +1,4 @@
-//! Moves between disks that one broker begins, and that the other kind of broker finishes.
+//! Moves between disks that a restart interrupts, also if the other kind of broker finishes them.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::fs;
@@ -97,4 +97,43 @@ fn apaches_broker_and_ours_finish_each_others_moves() {
     assert!(finish(config.addr(), &second) == records);
     let log = ours.log();
     assert!(!log.contains("Truncating") && !log.contains("set aside"), "{log}");
+}
+
+#[test]
+fn move_that_waits_for_a_repair_names_its_copy() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let zookeeper = ZkConfig::new(&dir.join("zk")).start_ours();
+    let connect = zookeeper.connect_string();
+    let log_dirs = format!("log.dirs={0}/a,{0}/b", dir.display());
+    let lines = [log_dirs.as_str(), "log.retention.ms=-1"];
+    let config = BrokerConfig::new(&dir.join("ours"), 0, &connect, &lines);
+    let mut ours = config.start();
+
+    let mut client = RawKafka::connect(config.addr()).unwrap();
+    client.call(5, &create_on("t", [vec![0]])).unwrap();
+    client.await_leaders("t");
+    let value = "x".repeat(50_000);
+    for _ in 0..200 {
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        batch.append(1_700_000_000_000, None, Some(value.as_bytes()), std::iter::empty());
+        assert_eq!(client.append("t", batch.build().unwrap()).error_code, ErrorCode::NONE);
+    }
+    let names = if dir.join("a/t-0").is_dir() { ["a", "b"] } else { ["b", "a"] };
+    let [first, second] = names.map(|name| dir.join(name));
+    begin(config.addr(), &second);
+    ours.stop();
+
+    let segment = first.join("t-0/00000000000000000000.log");
+    let mut bytes = fs::read(&segment).unwrap();
+    bytes[60_000] ^= 1;
+    fs::write(&segment, bytes).unwrap();
+    // Without this note the start compares the whole copy, and so meets the damage.
+    let mut folders = fs::read_dir(&second).unwrap().map(|entry| entry.unwrap().path());
+    let copy = folders.find(|folder| folder.to_str().unwrap().ends_with("-future")).unwrap();
+    fs::remove_file(copy.join("recovery-point-offset-checkpoint")).unwrap();
+
+    let ours = config.start();
+    let warning = "-future waits for the repair. That copy may have the records intact.";
+    wait_until("the warning", || ours.log().contains(warning));
 }

@@ -80,6 +80,8 @@ pub(super) struct FutureLog {
     cut_bytes: u64,
     /// The copy may have records that the original has lost.
     pub(super) must_stay: bool,
+    /// The first offset of the damage for which the last warning was logged.
+    reported_damage: Option<i64>,
 }
 
 impl FutureLog {
@@ -98,6 +100,7 @@ impl FutureLog {
             rewrites: Rewrites::default(),
             cut_bytes: 0,
             must_stay: false,
+            reported_damage: None,
         }
     }
 
@@ -256,6 +259,26 @@ impl FutureLog {
         self.dirs.retire_folder(&self.partition, old, Fate::Moved)?;
         old.parent().map_or(Ok(()), file::sync_dir)?;
         file::remove_if_exists(&new.join(REPLACES)).map(drop)
+    }
+
+    /// Warns once about each damage for which the move waits. The repair may never come.
+    pub(super) fn report_wait(&mut self, why: &LogError) {
+        let LogError::Missing { missing, .. } = why else { return };
+        let offset = missing.offsets.start;
+        if missing.offsets.is_empty() || self.reported_damage.replace(offset) == Some(offset) {
+            return;
+        }
+
+        let extent = folders::read_extent(&self.folder);
+        let advice = if extent.is_ok_and(|copied| (copied.start..copied.end).contains(&offset)) {
+            " That copy may have the records intact. To keep it, cancel the move before you accept their loss."
+        } else {
+            ""
+        };
+        tracing::warn!(
+            "{why}, so its move into {} waits for the repair.{advice}",
+            self.folder.display()
+        );
     }
 
     /// Returns whether the copy is empty, or the original in `source` is intact and has its records.

@@ -208,9 +208,10 @@ impl Moves {
                 Ok(()) => tracing::info!("Log of {partition} has moved to {to}"),
                 Err(_) if !self.is_wanted(&job) => continue,
                 // The original waits for its recovery, its role or its repair.
-                Err(MoveError::Source(LogError::NotHere { .. } | LogError::Missing { .. }))
-                    if self.dirs.usable_dir_of(partition).is_some() =>
-                {
+                Err(MoveError::Source(
+                    why @ (LogError::NotHere { .. } | LogError::Missing { .. }),
+                )) if self.dirs.usable_dir_of(partition).is_some() => {
+                    copy.report_wait(&why);
                     self.update(&job, |entry| entry.reserved_size = 0);
                     lock(&self.state).queue.push_back((Instant::now() + PAUSE, job.clone()));
                     continue;

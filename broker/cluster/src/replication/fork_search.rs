@@ -3,6 +3,7 @@
 //! An older ZooKeeper gives out leader epochs a second time. Two logs may then have different records with the same offset and
 //! epoch, and the comparison of epochs does not see that. The repair of such a ZooKeeper makes the epoch jump. A follower whose
 //! log ends before the jump therefore fetches its last batch again. If the leader has another one, it bisects its log.
+//! A follower whose log has had another topic id does the same (`strays.rs`).
 
 use std::ops::Range;
 
@@ -56,6 +57,11 @@ impl ForkSearch {
     /// Begins a search if the log ends before a jump of the leader epoch.
     pub(super) fn begin(log: OwnLog, role: LeaderEpoch) -> Option<Self> {
         let has_jumped = role.get().saturating_sub(log.last_epoch?.get()) >= MIN_EPOCH_JUMP;
+        if has_jumped { Self::of_log(log) } else { None }
+    }
+
+    /// Begins a search unless the log is empty.
+    pub(super) fn of_log(log: OwnLog) -> Option<Self> {
         let search = Self {
             log,
             low: log.start,
@@ -64,7 +70,7 @@ impl ForkSearch {
             has_other_record: false,
             is_low_deleted: false,
         };
-        (has_jumped && log.start < log.end).then_some(search)
+        (log.start < log.end).then_some(search)
     }
 
     pub(super) fn next_step(&self) -> SearchStep {

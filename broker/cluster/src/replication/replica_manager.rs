@@ -74,6 +74,8 @@ pub struct ReplicaManager {
     inventory: OnceLock<Arc<Inventory>>,
     /// see [`TakenRole::is_withheld`]
     withheld: Mutex<BTreeSet<TopicPartition>>,
+    /// logs whose topic id was replaced, and that have had no role in the ISR since
+    pub(super) adopted: Mutex<BTreeSet<TopicPartition>>,
     /// a full disk has refused the log of a partition, whose assignment is deferred
     out_of_space: Notify,
 }
@@ -90,6 +92,7 @@ impl ReplicaManager {
             fetchers: OnceLock::new(),
             inventory: OnceLock::new(),
             withheld: Mutex::default(),
+            adopted: Mutex::default(),
             out_of_space: Notify::new(),
         }
     }
@@ -483,6 +486,7 @@ impl ReplicaManager {
             leader: if leads { BrokerId::NONE } else { leader },
             leader_epoch,
             topic_id,
+            is_adopted: self.update_adoption(&partition, &state),
         };
         (partition, following)
     }

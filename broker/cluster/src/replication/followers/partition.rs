@@ -31,8 +31,10 @@ pub(super) struct FollowedPartition {
     pub(super) topic_id: Uuid,
     /// `None` until the state of the log has been read.
     pub(super) follower: Option<Follower>,
-    /// until its records are known to be the leader's, after a jump of the leader epoch
+    /// until its records are known to be the leader's, after a jump of the leader epoch or a change of the topic id
     pub(super) search: Option<ForkSearch>,
+    /// false if the log may be that of a deleted topic, which has used the same epochs
+    pub(super) trusts_epochs: bool,
     /// the next offset of a restored log that has to be compared
     pub(super) unconfirmed_from: Option<i64>,
     /// what was last requested of the leader in this session; none: it does not know this partition
@@ -65,6 +67,7 @@ impl FollowedPartition {
             topic_id,
             follower: None,
             search: None,
+            trusts_epochs: true,
             unconfirmed_from: None,
             requested: None,
             leader_offsets: LeaderOffsets::UNKNOWN,
@@ -148,7 +151,11 @@ impl FollowedPartition {
                 self.failures = Failures::default();
             }
             (Step::ReadState, search) | (Step::Cut, search @ Some(_)) => {
-                *search = ForkSearch::begin(done.log, self.leader_epoch);
+                *search = if self.trusts_epochs {
+                    ForkSearch::begin(done.log, self.leader_epoch)
+                } else {
+                    ForkSearch::of_log(done.log)
+                };
             }
             _ => {}
         }

@@ -167,6 +167,10 @@ async fn follower_that_starts_after_its_leader_keeps_its_log_under_a_late_id() {
         assert_eq!(broker.assign(late, epoch, &[2], is_new).await, ErrorCode::NONE);
         assert_eq!(count_strays(dir.path()), strays);
         assert_eq!(broker.stored().await, Some((late, (strays == 0).then_some(5))));
+
+        assert_eq!(broker.0.lock_adopted().len(), 1 - strays);
+        assert_eq!(broker.assign(late, 7, &[2, 1], false).await, ErrorCode::NONE);
+        assert!(broker.0.lock_adopted().is_empty());
     }
 }
 

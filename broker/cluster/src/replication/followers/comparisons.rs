@@ -14,7 +14,7 @@ use crate::replication::fetch_notes::FetchNotes;
 use crate::replication::fork_search::Comparison;
 
 /// Number of answers without a batch after which a search takes it for removed. Earlier answers may have been full or throttled.
-const MAX_EMPTY_ANSWERS: u32 = 30;
+pub(super) const MAX_EMPTY_ANSWERS: u32 = 30;
 
 impl Followers {
     /// Applies an answer to the search for a fork.

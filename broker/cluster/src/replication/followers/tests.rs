@@ -5,6 +5,7 @@ use bytes::Bytes;
 use proto::kafka::Records;
 use proto::records::{BatchBuilder, BatchOptions};
 
+use super::comparisons::MAX_EMPTY_ANSWERS;
 use super::*;
 use broker_storage::partition::follower::OwnLog;
 use broker_storage::shard::Window;

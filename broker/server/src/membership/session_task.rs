@@ -43,7 +43,7 @@ use super::groups::read_protocols;
 use super::lease_keeper;
 use super::lifecycle::{Lifecycle, Next, Obstacle, Seen};
 use super::registration::{Registration, has_running_twin, register};
-use super::session::{self, Inbox, SessionEvent};
+use super::session::{Inbox, SessionEvent};
 use super::session_file::{self, Machine};
 
 /// Delay before a controller that had to resign starts again.

@@ -67,11 +67,11 @@ const BROKER_LAYERS: [&str; 21] = [
     "controller",
     "log_election",
     "service",
+    "addresses",
     "membership",
     "handlers",
     "monitor",
     "shutdown",
-    "addresses",
     "node",
     "start",
 ];

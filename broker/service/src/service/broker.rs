@@ -340,7 +340,8 @@ impl Broker {
 
         let znodes = self.unreadable_znodes().into_iter().take(MAX_NAMED_ZNODES);
         let authorizer = self.voters_guard.is_active().then_some(Problem::MissingAuthorizer);
-        znodes.map(Problem::UnreadableZnode).chain(authorizer).collect()
+        let zookeeper = (!self.zk.is_connected()).then_some(Problem::NoZooKeeper);
+        znodes.map(Problem::UnreadableZnode).chain(authorizer).chain(zookeeper).collect()
     }
 
     /// Returns the paths of the ACLs, settings and tokens that this broker cannot read.

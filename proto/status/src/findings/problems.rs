@@ -16,6 +16,8 @@ pub enum Problem {
     MissingAuthorizer,
     /// The path of ACLs, settings or a token that the broker may not read, or cannot parse.
     UnreadableZnode(String),
+    /// The broker has no connection to ZooKeeper.
+    NoZooKeeper,
 }
 
 impl Problem {
@@ -33,6 +35,10 @@ impl Problem {
                     "search that broker's log for this path: it has the cause and the remedy",
                 )
             }
+            Self::NoZooKeeper => Rule::ServerDown.error(
+                format!("broker {broker} has no connection to ZooKeeper"),
+                "run zkDoctor.sh on a machine of its zookeeper.connect",
+            ),
             Self::MissingAuthorizer => Rule::Authorizer.warning(
                 format!(
                     "all controllers name an authorizer and broker {broker} does not, so all clients may read and write its \

@@ -4,6 +4,7 @@ use proto_runtime::format::text::format_first_names;
 use proto_status::doctor::checks::firewall_command;
 use proto_status::doctor::facts::{Facts, Kafka};
 use proto_status::findings::certificates::client_finding;
+use proto_status::findings::problems::Problem;
 use proto_status::findings::{Finding, Rule};
 
 /// Registered brokers that this machine cannot connect to.
@@ -56,5 +57,11 @@ pub(super) fn check_client_certificates(facts: &Facts) -> Vec<Finding> {
 
 pub(super) fn check_reported_problems(facts: &Facts) -> Vec<Finding> {
     let reported = facts.kafka().into_iter().flat_map(|kafka| &kafka.problems);
-    reported.flat_map(|(id, all)| all.iter().map(|problem| problem.to_finding(*id))).collect()
+    let problems = reported.flat_map(|(id, all)| all.iter().map(|problem| (*id, problem)));
+
+    // The answers of ZooKeeper's own servers say more.
+    let knows_zookeeper = !facts.servers().is_empty();
+    let news =
+        problems.filter(|(_, problem)| !knows_zookeeper || **problem != Problem::NoZooKeeper);
+    news.map(|(id, problem)| problem.to_finding(id)).collect()
 }

@@ -7,6 +7,7 @@ use proto::kafka::listener::{address_of, split_listener};
 use proto_status::cluster::outage::may_have_quorum;
 use proto_status::doctor::checks::find_duplicates;
 use proto_status::doctor::facts::{ConfigFile, Facts, Kind, Topic, host_of, is_local};
+use proto_status::findings::problems::Problem;
 use proto_status::findings::{Finding, Rule};
 
 /// A session timeout that ZooKeeper does not grant.
@@ -50,11 +51,16 @@ pub(super) fn check_lease_without_quorum(facts: &Facts) -> Vec<Finding> {
         && files.all(|(_, file)| file.number("failover.lease.ms") == Some(-1));
     let topics = facts.kafka().into_iter().flat_map(|kafka| &kafka.topics);
     let has_followers = topics.flat_map(|topic| &topic.partitions).any(|one| one.in_sync.len() > 1);
-    if is_lease_off || !has_followers || may_have_quorum(&facts.servers()) {
+    let mut reported = facts.kafka().into_iter().flat_map(|kafka| kafka.problems.values());
+    let is_cut_off = match &facts.servers()[..] {
+        [] => reported.any(|problems| problems.contains(&Problem::NoZooKeeper)),
+        servers => !may_have_quorum(servers),
+    };
+    if is_lease_off || !has_followers || !is_cut_off {
         return Vec::new();
     }
 
-    let sentence = "there is no majority, so a leader refuses acks=1 too while a member of its ISR is absent, because that one may lead by now";
+    let sentence = "no majority of ZooKeeper answers, so a leader refuses acks=1 too while a member of its ISR is absent, because that one may lead by now";
     let command = "bring the quorum back, and restart no broker before that. To serve in a later outage, at the risk of losing those \
         records, set failover.lease.ms=-1 on all brokers";
     vec![Rule::ServerDown.error(sentence, command)]

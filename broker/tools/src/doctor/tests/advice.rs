@@ -1,6 +1,7 @@
 //! Findings and commands that depend on the situation: none may be false there.
 
 use proto_status::doctor::merge_equal;
+use proto_status::findings::problems::Problem;
 
 use super::*;
 
@@ -48,6 +49,17 @@ fn key_that_serves_without_a_quorum_is_named_until_it_is_set() {
 
     lines(&mut facts, Kind::Broker, "failover.lease.ms", "-1");
     assert!(!texts(&facts).contains("failover.lease.ms=-1"));
+}
+
+#[test]
+fn broker_shows_the_outage_where_zookeeper_is_not_checked() {
+    let mut facts = sound();
+    kafka(&mut facts).problems = [(2, vec![Problem::NoZooKeeper])].into();
+    assert!(!texts(&facts).contains("no connection"));
+
+    facts.machines.iter_mut().for_each(|machine| machine.ensemble = Default::default());
+    assert!(texts(&facts).contains("broker 2 has no connection to ZooKeeper"));
+    assert!(texts(&facts).contains("failover.lease.ms=-1"));
 }
 
 #[test]

@@ -66,7 +66,7 @@ adopt_layout() { # service, user, configuration file, the exporter's option or "
 
 # Replaces start and stop scripts, which would run Apache's servers next to the units. postrm gives the former ones back.
 forward_scripts() { # script...
-  local script name ours owner
+  local script name ours owner folder
   for script; do
     name=${script##*/} ours=/opt/kafka/bin/${script##*/}
     [[ $script =~ ^/[A-Za-z0-9/._+-]+/bin/(zkServer|(kafka|zookeeper)-server-(start|stop))(\.sh)?$ ]] || fail "$script is not a script of a server"
@@ -74,7 +74,12 @@ forward_scripts() { # script...
     ! grep -qs '^# Written by deploy.sh' "$script" || continue
 
     printf '%s\n' '#!/bin/sh' '# Written by deploy.sh. The removal of the package undoes this.' \
-      "[ -e /opt/kafka/libs/broker ] || exec $script.before-deploy \"\$@\"" "exec $ours \"\$@\"" > "$given/script"
+      "[ -e /opt/kafka/libs/broker ] || exec $script.before-deploy \"\$@\"" > "$given/script"
+    # Apache's script looks for a name such as zoo.cfg in its own installation.
+    folder=${script%/bin/*}/conf
+    [ "$name" != zkServer.sh ] || [ ! -d "$folder" ] || echo "export ZOOCFGDIR=\"\${ZOOCFGDIR:-$folder}\"" >> "$given/script"
+    echo "exec $ours \"\$@\"" >> "$given/script"
+
     owner=$(stat -c %U "$(find_existing_folder "$script")")
     chmod 755 "$given/script"
     [ "$owner" = UNKNOWN ] || { chown "$owner:" "$given/script" && runuser -u "$owner" -- mkdir -p "${script%/*}"; }

@@ -44,7 +44,7 @@ const PREPARE_CARD: &str =
     "useradd -m anna; chmod 700 /home/anna; mkdir /mnt/ssd; mount -t tmpfs -o uid=anna ssd /mnt/ssd
     printf '%s\\n' 'httpServre: {}' > /srv/rules.yml";
 
-const START_BY_HAND: &str = "cd /home/anna; mkdir conf; install -d /opt/{kafka,zookeeper}/logs
+const START_BY_HAND: &str = "cd /home/anna; mkdir bin conf; echo exit > bin/zkServer.sh; install -d /opt/{kafka,zookeeper}/logs
     printf '%s\\n' dataDir=$PWD/znodes clientPort=2181 > conf/zoo.cfg
     echo SERVER_JVMFLAGS=-Dzookeeper.4lw.commands.whitelist=ruok,srvr > conf/java.env
     printf '%s\\n' broker.id=1 log.dirs=/mnt/ssd/kafka zookeeper.connect=pi-node13:2181 > conf/broker.properties
@@ -89,4 +89,7 @@ fn restore_names_the_missing_parts_of_a_layout_and_then_has_all_of_it() {
         pis.try_on(0, "curl -sf http://127.0.0.1:9404/metrics").status.success()
     });
     assert!(!pis.try_on(0, "runuser -u anna -- sudo -n systemctl restart kafka").status.success());
+
+    pis.on(0, "runuser -u anna -- /home/anna/bin/zkServer.sh stop zoo.cfg");
+    assert!(!pis.try_on(0, "systemctl is-active zookeeper").status.success());
 }

@@ -54,6 +54,8 @@ restore_file() ( # service source target
 
 restore_settings() { # service
   local file target saved=$given/settings/$1
+  # As on a new card, the user who runs both the server and this script can edit the file without sudo.
+  [ "${server[$1.user]}" != "${SUDO_USER:-}" ] || chown -h "$SUDO_USER" "$saved.config"
   restore_file "$1" "$saved.config" "${server[$1.config]}"
   [ -d "$saved" ] || return 0
   [ ! -d "$saved/tls" ] || (enter_folder "${tls[$1]}" && chmod 700 . && chown -R "${server[$1.user]}:" . "$saved/tls")

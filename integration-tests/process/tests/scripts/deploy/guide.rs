@@ -277,6 +277,9 @@ impl Reader {
         let permitted = "cat /etc/sudoers.d/*zookeeper-kafka | grep -c '^[^#]' || true";
         let count = if self.origin.users().starts_with("pi") { "2\n" } else { "0\n" };
         assert_eq!(self.pis.on_each(permitted), [count; 3]);
+        if self.origin.users().starts_with("pi") {
+            self.pis.on(0, &format!("runuser -u pi -- test -w {}", self.origin.broker_file()));
+        }
         if self.origin == Origin::Tutorial004 {
             self.pis.on_each(&format!(
                 "grep '^advertised.listeners=[A-Z]*://10.77' {}",

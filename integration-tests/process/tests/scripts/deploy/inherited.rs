@@ -92,4 +92,8 @@ fn restore_names_the_missing_parts_of_a_layout_and_then_has_all_of_it() {
 
     pis.on(0, "runuser -u anna -- /home/anna/bin/zkServer.sh stop zoo.cfg");
     assert!(!pis.try_on(0, "systemctl is-active zookeeper").status.success());
+
+    pis.on(0, "cd /home/anna; rm -r bin; ln -s /opt/kafka/bin bin");
+    deploy(&pis, "", 0);
+    pis.on(0, "test ! -e /opt/kafka/bin/kafka-server-start.sh.before-deploy");
 }

@@ -68,7 +68,10 @@ fn find_scripts(service: Service, config: &str) -> Vec<String> {
     let folder = folders.find(|folder| CONFIG_FOLDERS.iter().any(|name| folder.ends_with(name)));
     let Some(home) = folder.and_then(Path::parent) else { return Vec::new() };
     let is_system = ["/", "/usr", "/usr/local"].iter().any(|own| home == Path::new(own));
-    if is_system || deployment::is_package_home(home) {
+
+    // If `bin` is a link to the package's folder, a forwarder would replace the script that it calls.
+    let is_linked = deployment::is_package_home(&home.join("bin/.."));
+    if is_system || is_linked || deployment::is_package_home(home) {
         return Vec::new();
     }
 

@@ -32,7 +32,8 @@ impl Layout<'_> {
             let ids = BTreeSet::from_iter(own.flat_map(|one| &one.replicas));
             let brokers = format_first_names(ids.iter().map(|id| format!("broker {id}")));
             let mut note = format!(
-                "This run skips {names}: all replicas are on {brokers}, which no machine has."
+                "This run skips {names}: all replicas are on {brokers}, which none of these machines has. \
+                 If it is on another machine, start it there, and run this again."
             );
             if topic == OFFSETS_TOPIC {
                 note += " Consumer groups cannot work without these partitions.";
@@ -43,8 +44,8 @@ impl Layout<'_> {
                 note += " See \"Partitions of a former broker\" in docs/reference/deploy.md.";
             } else {
                 note += &format!(
-                    " To give the topic up, stop all brokers, run \"zkCli.sh -server localhost:{} deleteall {}/brokers/topics/{topic}\" \
-                     on {}, and start them again.",
+                    " If it is gone for good, you can give the topic up: stop all brokers, \
+                     run \"zkCli.sh -server localhost:{} deleteall {}/brokers/topics/{topic}\" on {}, and start them again.",
                     self.machines[0].facts.zookeeper.settings.client_port(),
                     self.settings(0, Kafka).chroot().trim_end_matches('/'),
                     self.name(0)

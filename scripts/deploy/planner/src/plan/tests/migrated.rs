@@ -121,6 +121,7 @@ fn only_partitions_without_any_known_broker_are_skipped() {
     }
     let notes = plan(&world.machines(), &Options::default()).unwrap().notes;
     assert!(notes[0].contains("groups cannot work") && notes[0].contains("deleteall"), "{notes:?}");
+    assert!(notes[0].contains("start it there"), "{notes:?}");
     assert!(notes[1].contains("skips orders-5") && !notes[1].contains("deleteall"), "{notes:?}");
 
     world.replace_card(1);

@@ -49,6 +49,8 @@ pub(super) enum Work {
     CompareRestored(i64, Bytes),
     /// the leader has no batch to compare below this offset
     ConfirmBelow(i64),
+    /// the leader keeps sending no batch for this offset of a restored log
+    ConfirmEmptyEnd(i64),
     /// the leader has other records from this offset on
     CutAtFork(i64),
     /// the leader has deleted the records below this offset, and may have had others there
@@ -155,6 +157,7 @@ pub(super) fn apply(
         }
         Work::CompareRestored(from, records) => compare_restored(log, from, &records, now_ms)?,
         Work::ConfirmBelow(offset) => log.confirm_below(offset)?,
+        Work::ConfirmEmptyEnd(from) => confirm_empty_end(log, from)?,
         Work::CutAtFork(offset) => truncate(log, offset, now_ms)?,
         Work::BeginAt(offset) => restart_log_at(log, offset, now_ms)?,
         Work::CutByEpoch(leader) => {
@@ -215,6 +218,14 @@ fn compare_restored(log: &mut Log, from: i64, records: &[u8], now_ms: i64) -> Re
             log.confirm_below(offset)
         }
     }
+}
+
+/// Ends the comparison if this log has no further batch either. A full or throttled answer is empty too, so it confirms no batch.
+fn confirm_empty_end(log: &mut Log, from: i64) -> Result<(), LogError> {
+    if from >= log.log_start() && read_header(log, from)?.is_none() {
+        log.confirm_below(i64::MAX)?;
+    }
+    Ok(())
 }
 
 /// Sets all records aside, and continues with an empty log at `offset`.
@@ -415,6 +426,33 @@ mod tests {
             assert_eq!(next_offset(&mut fetcher, &mut shard), end);
             assert_eq!(shard.offsets()[&partition].log_end, end);
         }
+    }
+
+    #[test]
+    fn empty_answers_confirm_no_restored_batch() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::File::create_new(dir.path().join("unconfirmed-from-1")).unwrap();
+        let partition = TopicPartition::new("t", 0);
+        let mut shard = shard_with_log(dir.path(), &partition);
+        let leader = LeaderFeatures { compares_on_fetch: true, knows_epochs: true };
+        let mut fetcher = SimFetcher::new(BrokerId(1), leader, Duration::from_secs(1));
+        follow(&mut shard, &partition, LeaderEpoch(10));
+        fetcher.follow(partition.clone(), LeaderEpoch(10));
+        assert_eq!(fetcher.next_requests(&mut shard, 0).len(), 1);
+        let answer = Ok(LeaderAnswer::EndOfEpoch { epoch: 7, end: 2 });
+        fetcher.on_offset_answer(partition.clone(), answer, &mut shard, 0);
+
+        for round in 0..=40 {
+            let now_ms = round * 2000;
+            assert_eq!(fetcher.next_requests(&mut shard, now_ms).len(), 1);
+            let mut answer = answer_with(1, 7, b"b");
+            if round < 40 {
+                answer.responses[0].partitions[0].records = Bytes::new().into();
+            }
+            fetcher.on_fetch_response(answer, &mut shard, now_ms);
+            assert_eq!(dir.path().join("unconfirmed-from-1").exists(), round < 40);
+        }
+        assert_eq!(shard.offsets()[&partition].log_end, 1);
     }
 
     #[test]

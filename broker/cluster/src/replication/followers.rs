@@ -85,6 +85,7 @@ impl Step {
             | Work::BeginAt(_)
             | Work::CompareRestored(..)
             | Work::ConfirmBelow(_)
+            | Work::ConfirmEmptyEnd(_)
             | Work::CutByEpoch(_)
             | Work::CutToHighWatermark
             | Work::CutToBounds { .. } => Self::Cut,

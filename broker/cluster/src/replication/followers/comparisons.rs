@@ -75,7 +75,8 @@ impl Followers {
             ErrorCode::NONE
                 if fetched.is_empty() && followed.failures.count >= MAX_EMPTY_ANSWERS =>
             {
-                return Some(Work::ConfirmBelow(i64::MAX));
+                // The partition stays in the session, where it gets its turn if the answers are full.
+                return Some(Work::ConfirmEmptyEnd(offset));
             }
             ErrorCode::OFFSET_OUT_OF_RANGE => followed.follower.as_mut()?.on_out_of_range(),
             _ => {}

@@ -3,7 +3,7 @@
 //! The copy of `__consumer_offsets` may lack a commit, because the brokers compact that topic during a run. It may also be from
 //! another run than a topic. The manifest has the offsets that fit each topic's records, so the restore appends those that differ.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
 use std::ops::ControlFlow;
 
@@ -12,7 +12,10 @@ use broker_common::names::{OFFSETS_TOPIC, partition_for};
 use broker_common::share_format::{ShareState, StoredShareState};
 use bytes::Bytes;
 use proto::escape;
-use proto::kafka::internal::offsets::{OffsetCommitKey, OffsetCommitValue, OffsetsKey};
+use proto::kafka::extensions::{SHARE_PROTOCOL, SHARE_PROTOCOL_TYPE};
+use proto::kafka::internal::offsets::{
+    GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue, OffsetsKey,
+};
 use proto::kafka::internal::{from_versioned, to_versioned};
 use proto::kafka::{Str, Uuid};
 use proto::records::Record;
@@ -28,6 +31,7 @@ const DEFAULT_RETENTION_MINUTES: i64 = 7 * 24 * 60;
 const RESTART_MINUTES: i64 = 60;
 /// The version of keys and values that all brokers read.
 const VERSION: i16 = 1;
+const GROUP_KEY_VERSION: i16 = 2;
 
 /// A record that the restore adds to a partition of `__consumer_offsets`.
 pub(super) struct Commit {
@@ -51,22 +55,33 @@ struct Saved<'a> {
     offset: i64,
 }
 
-/// The last commit of each group, topic and partition.
-type Logged = HashMap<(Str, Str, i32), OffsetCommitValue>;
+/// The content of the backup's `__consumer_offsets`.
+#[derive(Default)]
+struct Logged {
+    /// the last commit of each group, topic and partition
+    commits: HashMap<(Str, Str, i32), OffsetCommitValue>,
+    /// the groups that have a record of their own
+    groups: HashSet<Str>,
+}
 
 pub(super) async fn plan(backup: &Backup, topics: &[&Topic]) -> Result<Plan, BackupError> {
     let all_saved = list_saved(topics);
     let Some(offsets_topic) = topics.iter().find(|topic| topic.name == OFFSETS_TOPIC) else {
         return Ok(Plan { warnings: describe_left_out(&all_saved), ..Plan::default() });
     };
-    let logged = read_logged(backup, offsets_topic).await?;
+    let mut logged = read_logged(backup, offsets_topic).await?;
     let is_incomplete = backup.manifest.incomplete_reason().is_some();
 
     let mut commits = Vec::new();
     let mut oldest_commits = BTreeMap::new();
     for saved in &all_saved {
+        // Commits alone make a classic group, which refuses share consumers.
+        if saved.is_of_share_group() && logged.groups.insert(saved.group.into()) {
+            commits.push(saved.to_share_group(offsets_topic).map_err(error_at(backup.dir()))?);
+        }
+
         let key = (saved.group.into(), Str::from(&saved.topic.name), saved.index as i32);
-        let found = logged.get(&key);
+        let found = logged.commits.get(&key);
 
         // A run that could not ask a coordinator has kept the offsets of an earlier run in its manifest.
         let end = saved.topic.partitions.get(saved.index).map_or(0, |one| one.end_offset);
@@ -101,7 +116,7 @@ fn list_saved<'a>(topics: &[&'a Topic]) -> Vec<Saved<'a>> {
 
 /// Replays the backup's `__consumer_offsets`. The commits of a damaged partition count as missing.
 async fn read_logged(backup: &Backup, topic: &Topic) -> Result<Logged, BackupError> {
-    let mut logged = Logged::new();
+    let mut logged = Logged::default();
     for (index, partition) in topic.partitions.iter().enumerate() {
         let start = partition.first_restored_offset(false);
         let survey = match Survey::scan(backup.partition_dir(topic, index), partition, start) {
@@ -119,18 +134,40 @@ async fn read_logged(backup: &Backup, topic: &Topic) -> Result<Logged, BackupErr
 
 fn replay(record: &Record<'_>, logged: &mut Logged) {
     let key = Bytes::copy_from_slice(record.key.unwrap_or_default());
-    let Ok(OffsetsKey::Offset(key)) = OffsetsKey::read(&key) else { return };
-
-    let key = (key.group, key.topic, key.partition);
-    match record.value.and_then(|value| from_versioned(&Bytes::copy_from_slice(value)).ok()) {
-        Some(value) => logged.insert(key, value),
-        None => logged.remove(&key),
-    };
+    match OffsetsKey::read(&key) {
+        Ok(OffsetsKey::Offset(key)) => {
+            let key = (key.group, key.topic, key.partition);
+            let value = record.value.map(Bytes::copy_from_slice);
+            match value.and_then(|value| from_versioned(&value).ok()) {
+                Some(value) => logged.commits.insert(key, value),
+                None => logged.commits.remove(&key),
+            };
+        }
+        Ok(OffsetsKey::Group(key)) if record.value.is_some() => _ = logged.groups.insert(key.group),
+        Ok(OffsetsKey::Group(key)) => _ = logged.groups.remove(&key.group),
+        _ => {}
+    }
 }
 
 impl Saved<'_> {
     fn is_of_share_group(&self) -> bool {
         self.topic.share_groups.contains(self.group)
+    }
+
+    /// Returns the record of a share group without members.
+    fn to_share_group(&self, offsets_topic: &Topic) -> io::Result<Commit> {
+        let key = GroupMetadataKey { group: self.group.into(), ..Default::default() };
+        let value = GroupMetadataValue {
+            protocol_type: Str::from_static(SHARE_PROTOCOL_TYPE),
+            protocol: Some(Str::from_static(SHARE_PROTOCOL)),
+            ..Default::default()
+        };
+        Ok(Commit {
+            partition: partition_for(self.group, offsets_topic.partitions.len() as i32),
+            time_ms: self.topic.time_ms,
+            key: to_versioned(&key, GROUP_KEY_VERSION).map_err(io::Error::other)?,
+            value: to_versioned(&value, VERSION).map_err(io::Error::other)?,
+        })
     }
 
     fn to_commit(

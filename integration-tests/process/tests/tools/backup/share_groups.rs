@@ -22,7 +22,7 @@ fn restored_share_group_continues_at_its_start_offset() {
         "log.retention.ms=-1",
     ];
     let config = BrokerConfig::new(&dir.join("1"), 1, &zk.connect_string(), &lines);
-    let _broker = config.start();
+    let mut broker = config.start();
     let tool = |name: &str, args: &str| {
         let mut command = Command::new(binary("kafka-tools"));
         command.args([name, "--bootstrap-server", &config.bootstrap()]);
@@ -54,4 +54,17 @@ fn restored_share_group_continues_at_its_start_offset() {
     let consume = "--group workers --topic restored --max-messages 1";
     let consumed = tool("kafka-console-share-consumer", consume).success();
     assert_eq!(consumed, "open\n");
+
+    // The copy of `__consumer_offsets` has no record of this group, as after a compaction during the run.
+    let reset = "--reset-offsets --group later --topic jobs --to-earliest --execute";
+    tool("kafka-share-groups", reset).success();
+    tool("kafka-backup", "--to BACKUP --topic jobs,restored").success();
+    broker.stop();
+    std::fs::remove_dir_all(config.log_dir()).unwrap();
+    let restore = format!("--from BACKUP --restore-logs {} --execute", config.log_dir().display());
+    tool("kafka-backup", &restore).success();
+
+    let _broker = config.start();
+    let consume = "--group later --topic jobs --max-messages 1";
+    assert_eq!(tool("kafka-console-share-consumer", consume).success(), "done\n");
 }

@@ -2,9 +2,11 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use harness::proc::{binary, run, skipped, with_small_disk};
 use proto::jute::Jute;
 use proto::zk::OpCode;
 use proto::zk::txn::{SetDataTxn, TxnHeader};
@@ -184,4 +186,31 @@ fn keep_prunes_before_a_copy_that_fails() {
     fs::write(source.join("log.100000009"), log(&[EPOCH + 9], 1)).unwrap();
     assert!(!zk_backup(&source, &["--to", text(&backup), "--keep", "3"]).status.success());
     assert_lines(&zk_backup(&backup, &["--verify"]).success(), &["Verified 3 snapshot(s)"]);
+}
+
+#[test]
+fn keep_frees_a_disk_that_had_no_room_for_the_manifest() {
+    if !rustix::process::geteuid().is_root() {
+        return skipped("only root can mount a small disk");
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let [source, backup, disk] = ["version-2", "backup", "disk"].map(|name| dir.path().join(name));
+    fs::create_dir(&source).unwrap();
+    let manifest = backup.join("version-2/backup.json");
+    let mut previous = Vec::new();
+    for zxid in EPOCH + 1..=EPOCH + 6 {
+        let zxids = Vec::from_iter(EPOCH + 1..=zxid);
+        fs::write(source.join("log.100000001"), log(&zxids, 1)).unwrap();
+        write_snapshot(&source, zxid);
+        previous = fs::read(&manifest).unwrap_or_default();
+        zk_backup(&source, &["--to", text(&backup)]).success();
+    }
+    // The last run has copied its files, and could not list them.
+    fs::write(&manifest, previous).unwrap();
+
+    let script = r#"cp -a "$2" "$3/backup"; cat /dev/zero > "$3/rest"
+        exec -a zk-backup "$0" --from "$1" --to "$3/backup" --keep 3"#;
+    let mut command = Command::new("bash");
+    command.args(["-c", script]).arg(binary("zk-server")).args([&source, &backup, &disk]);
+    assert_lines(&run(with_small_disk(&disk, 2048, &command), b"").success(), &["Removed "]);
 }

@@ -237,8 +237,14 @@ fn open(source: &Folders, dir: &Path) -> Result<(Folders, Manifest, FolderLock),
     check(&backup, manifest.as_ref(), Depth::Checksums)?;
     remove_staged(&inner)?;
 
+    let has_manifest = manifest.is_some();
     let mut manifest = manifest.unwrap_or_default();
-    manifest.list_new_files(&inner)?;
+    if has_manifest {
+        // A full disk has no room for a longer manifest until the purge.
+        manifest.add_new_files(&inner)?;
+    } else {
+        manifest.list_new_files(&inner)?;
+    }
     Ok((backup, manifest, lock))
 }
 

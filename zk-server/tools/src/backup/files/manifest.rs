@@ -98,6 +98,12 @@ impl Manifest {
 
     /// Adds the files of `dir` that are not listed, and writes the manifest.
     pub(super) fn list_new_files(&mut self, dir: &Path) -> Result<(), StoreError> {
+        self.add_new_files(dir)?;
+        self.write(dir)
+    }
+
+    /// Adds the files of `dir` that are not listed. The next write stores them.
+    pub(super) fn add_new_files(&mut self, dir: &Path) -> Result<(), StoreError> {
         let mut new = data_files(dir)?;
         new.retain(|file| !self.files.contains_key(&file.name));
         let total = new.iter().map(|file| file.len).sum();
@@ -106,7 +112,7 @@ impl Manifest {
             let checksum = Checksum::compute(&dir.join(&file.name), 0)?;
             self.files.insert(file.name, checksum);
         }
-        self.write(dir)
+        Ok(())
     }
 
     /// Takes files off the list, and writes the manifest.

@@ -174,9 +174,13 @@ impl<'a> RestoredLog<'a> {
 
     /// Writes the files whose names tell a broker where the log starts, and what it has to compare.
     fn write_empty_files(&self, dir: &Path) -> io::Result<()> {
-        // The first batch is too far from the start for one segment, or the log has none.
-        if segments::base_offsets(dir)?.first().is_some_and(|base| *base > self.start) {
-            File::create_new(segments::segment_path(dir, self.start))?;
+        // The first batch may be too far from the start for one segment.
+        let first_base = segments::base_offsets(dir)?.first().copied();
+        if let Some(base) = first_base.filter(|base| *base > self.start) {
+            // A broker takes a gap before an empty segment for lost writes, and would give out those offsets again.
+            if segments::segment_path(dir, base).metadata()?.len() > 0 {
+                File::create_new(segments::segment_path(dir, self.start))?;
+            }
         }
 
         if let Some(offset) = self.unconfirmed_from {

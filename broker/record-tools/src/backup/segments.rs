@@ -77,9 +77,6 @@ pub(super) fn has_uncounted_bytes(dir: &Path, partition: &Partition) -> io::Resu
             Some(tail) if base == tail.segment => {
                 fs::metadata(segment_path(dir, base))?.len() > tail.segment_bytes
             }
-            None if partition.is_restored && base == partition.start_offset => {
-                fs::metadata(segment_path(dir, base))?.len() > 0
-            }
             _ => Some(base) != closing,
         };
         if is_uncounted {

@@ -265,6 +265,31 @@ fn start_alone(dir: &Path, connect: &str) -> (BrokerConfig, Process, Cluster) {
 }
 
 #[test]
+fn restored_log_without_batches_keeps_its_end() {
+    let dir = tempfile::tempdir().unwrap();
+    let backup = dir.path().join("backup");
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let (config, mut broker, mut cluster) = start_alone(dir.path(), &zookeeper.connect_string());
+    let end = await_read(&mut cluster, "keyed", 0, |_| true).end_offset;
+    cluster.back_up(&backup);
+    broker.stop();
+
+    for entry in fs::read_dir(backup.join("logs/keyed-0")).unwrap() {
+        let path = entry.unwrap().path();
+        if path.extension().is_some_and(|extension| extension == "log") {
+            fs::write(path, b"torn").unwrap();
+        }
+    }
+    let log_dir = config.log_dir();
+    fs::remove_dir_all(&log_dir).unwrap();
+    let args = ["--from", text(&backup), "--restore-logs", text(&log_dir), "--execute"];
+    assert_lines(&cluster.tool("kafka-backup", &args).stdout, &["Restored "]);
+
+    let _broker = config.start();
+    await_read(&mut cluster, "keyed", end, |read| read.end_offset == end);
+}
+
+#[test]
 fn cures_in_the_plan_give_groups_their_offsets() {
     let dir = tempfile::tempdir().unwrap();
     let [whole, chosen] = ["whole", "chosen"].map(|name| dir.path().join(name));

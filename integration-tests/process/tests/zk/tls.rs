@@ -11,7 +11,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use harness::certificates::Authority;
+use harness::certificates::{Authority, openssl};
 use harness::java_or_skip;
 use harness::peers::first_or_all;
 use harness::proc::{Port, TEST_TIMEOUT, binary, run, wait_until};
@@ -452,6 +452,21 @@ fn changed_certificates_are_read_again() {
     runtime.block_on(async { connected(&secure.client(Some("client"))).await });
     let ends = "the certificate CN=renewed ends in 19 days";
     wait_until("a warning of its end", || server.process.log().contains(ends));
+}
+
+#[test]
+fn own_tool_reaches_a_server_that_keeps_its_certificate() {
+    let secure = Secure::new().with("ssl.clientAuth=none");
+    let server = secure.config.start_ours();
+    openssl(
+        &secure.dir.path().join("tls"),
+        "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout server.pem -out server.pem -subj /CN=interim",
+    );
+    wait_until("the refusal", || server.process.log().contains("keeps its former certificate"));
+
+    let mut program = Command::new(binary("zk-server"));
+    program.arg("--secure-four-letter-word").arg(secure.config.write()).arg("srvr");
+    assert!(run(program, b"").success().contains("Mode: standalone"));
 }
 
 fn start_fails(secure: &Secure) -> String {

@@ -12,7 +12,7 @@ use proto_client::four_letter::{self, Limits};
 use proto_runtime::metrics::Counter;
 use proto_security::tls::{
     Accepted, Acceptor, Connector, HostError, HostRule, Password, Refusal, Remote, Settings,
-    Source, StoreSettings, Summary, TlsError, Usage, describe_needed_name, finish, is_tls,
+    Source, StoreSettings, Summary, TlsError, Usage, describe_needed_name, finish, is_tls, kept,
 };
 use tokio::net::TcpStream;
 
@@ -168,16 +168,24 @@ impl Secure {
 }
 
 /// The answer of the server with this configuration to a four-letter word, through its port for TLS. It is asked with
-/// its own certificate, and no other one is trusted.
+/// its own certificate, and no other one is trusted unless the server keeps a former one.
 pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String, SecureWordError> {
     let tls = &config.tls;
     let (Some(port), Some(own)) = (&tls.port, &tls.settings.key_store) else {
         return Err(SecureWordError::NoPort);
     };
 
-    let mut pem = String::new();
     let store = own.read().map_err(TlsError::KeyStore)?;
-    for certificate in store.keys.iter().flat_map(|entry| &entry.chain) {
+    let mut trusted = Vec::from_iter(store.keys.into_iter().flat_map(|entry| entry.chain));
+    // A kept certificate is no longer in the key store, so only its authority can vouch for it.
+    if !kept::read(&config.data_dir).is_empty() {
+        if let Some(Ok(authorities)) = tls.settings.trust_store.as_ref().map(StoreSettings::read) {
+            trusted.extend(authorities.trusted);
+        }
+    }
+
+    let mut pem = String::new();
+    for certificate in &trusted {
         let text = STANDARD.encode(certificate);
         pem.push_str(&format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n"));
     }

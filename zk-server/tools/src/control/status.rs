@@ -1,7 +1,9 @@
 //! `zkServer.sh status`: prints the mode of the server.
 
+use std::path::Path;
 use std::process::ExitCode;
 
+use proto_security::tls::kept;
 use proto_status::control::unit_of_main_process;
 
 use super::Instance;
@@ -32,6 +34,15 @@ pub(super) fn run(instance: &Instance<'_>) -> ExitCode {
     let answer = answer.trim_end();
     if !answer.is_empty() {
         err!("But it answers: {answer}; see the newest lines in {}", instance.log_dir().display());
+    } else if let Some(reason) = find_kept_certificate(instance).filter(|_| *is_secure) {
+        err!("But it runs: this command connects with the key store, and {reason}");
     }
     ExitCode::FAILURE
+}
+
+/// Returns the reason why the running server has not taken the certificate in its key store.
+fn find_kept_certificate(instance: &Instance<'_>) -> Option<String> {
+    // The file outlasts the server.
+    instance.find_server()?;
+    kept::read(Path::new(&instance.value("dataDir")?)).pop()
 }

@@ -32,6 +32,9 @@ static TERMINAL: LazyLock<Option<File>> = LazyLock::new(|| {
 static HAS_NAME: LazyLock<bool> =
     LazyLock::new(|| std::fs::read_link(STDOUT_LINK).is_ok_and(|target| target.is_absolute()));
 
+/// A file never makes its writer wait, and other consumers may append to it between two writes.
+static IS_FILE: LazyLock<bool> = LazyLock::new(|| std::path::Path::new(STDOUT_LINK).is_file());
+
 #[derive(Debug, Default)]
 pub(crate) struct Output {
     pub(crate) buffer: Vec<u8>,
@@ -70,7 +73,9 @@ impl Output {
                 continue;
             }
 
-            match nix::unistd::write(target, next_piece(&self.buffer[self.written..end])) {
+            let rest = &self.buffer[self.written..end];
+            let piece = if *IS_FILE { rest } else { next_piece(rest) };
+            match nix::unistd::write(target, piece) {
                 Ok(size @ 1..) => self.written += size,
                 Err(Errno::EINTR | Errno::EAGAIN) => sleep(Duration::from_millis(1)).await,
                 _ => {

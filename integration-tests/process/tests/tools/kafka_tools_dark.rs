@@ -195,3 +195,26 @@ fn consumer_continues_when_a_machine_vanishes_and_returns() {
     interrupt(consumer.pid(), || consumer.wait().code());
     cluster.cut(2, false);
 }
+
+#[test]
+fn consumers_that_append_to_one_file_tear_no_record() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_zookeeper, config, _broker) = one_broker(dir.path());
+    let topic = format!("--topic t --bootstrap-server {}", config.bootstrap());
+    let line = "x".repeat(100_000);
+    ran(&format!("kafka-console-producer {topic}"), &format!("{line}\n").repeat(100)).success();
+
+    let path = dir.path().join("export");
+    let read =
+        format!("kafka-console-consumer {topic} --partition 0 --offset 0 --max-messages 100");
+    let consumers = [(); 4].map(|()| {
+        let file = std::fs::File::options().append(true).create(true).open(&path).unwrap();
+        tool(&read).stdout(file).spawn().unwrap()
+    });
+    for mut consumer in consumers {
+        assert!(consumer.wait().unwrap().success());
+    }
+
+    let text = std::fs::read_to_string(path).unwrap();
+    assert_eq!(text.lines().filter(|found| *found == line).count(), 400);
+}

@@ -23,7 +23,7 @@ _kafka__backup.sh() {
 
     case "${cmd}" in
         kafka__backup.sh)
-            opts="-h --bootstrap-server --command-config --timeout --to --topic --skip-records --accept-missed --from --list --list-runs --run --keep --also-keep --verify --restore --as --generation --replication-factor --config --resume --restore-logs --broker-id --broker-default --include-deleted --set-aside --execute --version --help"
+            opts="-h --bootstrap-server --command-config --timeout --to --topic --skip-records --accept-missed --from --list --list-runs --run --keep --also-keep --verify --restore --as --generation --replication-factor --config --resume --new-offset --restore-logs --broker-id --broker-default --include-deleted --set-aside --execute --version --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -136,6 +136,13 @@ _kafka__backup.sh() {
                     return 0
                     ;;
                 --config)
+                    COMPREPLY=("${cur}")
+                    if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
+                        compopt -o nospace
+                    fi
+                    return 0
+                    ;;
+                --new-offset)
                     COMPREPLY=("${cur}")
                     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
                         compopt -o nospace

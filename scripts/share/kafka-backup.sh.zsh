@@ -30,6 +30,7 @@ _kafka-backup.sh() {
 '*--generation=[Generation to restore, for a topic that was deleted and created again]:NUMBER:' \
 '*--replication-factor=[Replicas of the restored topic (default\: as in the backup)]:COUNT:' \
 '*--config=[Key of the restored topic that replaces the one in the backup]:KEY=VALUE:' \
+'*--new-offset=[Only print the offset that a former one has in the restored topic]:PARTITION:OFFSET:' \
 '*--restore-logs=[Print the plan to restore all logs into this empty log directory of a stopped broker]:DIR:_files -/' \
 '*--broker-id=[Restore only the partitions that have a replica on this broker]:ID:' \
 '*--broker-default=[Default that the brokers will have for a topic'\''s key of retention, for the warnings of the plan]:KEY=VALUE:' \

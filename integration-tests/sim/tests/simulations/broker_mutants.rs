@@ -58,7 +58,7 @@ fn broker_that_obeys_the_orders_for_another_one() {
 
 #[test]
 fn broker_that_trusts_an_address() {
-    is_found(Mutant::TrustAddress, "swapped-addresses", &["Recovers"]);
+    is_found(Mutant::TrustAddress, "swapped-addresses", &["Heals"]);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What each group reads next after each kind of restore, and the cures that the plan names.
+//! The records that each group reads next after each kind of restore, and the cures that the plan names.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -31,7 +31,7 @@ const LINES: [&str; 7] = [
 const TOPICS: [&str; 2] = ["plain", "keyed"];
 const GROUPS: [&str; 2] = ["hourly", "weekly"];
 
-/// What a consumer with `read_committed` gets from a replica.
+/// The records that a consumer with `read_committed` gets from a replica.
 #[derive(Debug, Default)]
 struct Read {
     /// Equal values have one key, and only the last of them counts. So compaction does not change this list.

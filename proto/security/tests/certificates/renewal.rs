@@ -29,7 +29,7 @@ fn new_certificate_must_pass_the_checks_that_the_current_one_passes() {
     let only_for = |usage| sound.clone().with(EXTENDED_USAGE, sequence(&[oid(usage)]));
     let next_root = Draft::root("next", key("p256", 3));
     let of_next_root = next_root.leaf("other", key("p256", 2));
-    let self_signed = Draft::root("other", key("p256", 2));
+    let self_signed = Draft::root("other", key("p256", 2)).leaf("other", key("p256", 2));
     let expired = Draft { years: (2020, 2021), ..current() };
 
     let audiences = [Audience::Clients, Audience::Peers, Audience::Servers];

@@ -3,6 +3,7 @@
 use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::names::TopicPartition;
 use broker_storage::log::LogConfig;
+use broker_storage::partition::Assignment;
 use broker_storage::shard::{LogDirs, LogManager, LogManagerSettings, Partition};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::fetch::FetchRequest;
@@ -94,6 +95,13 @@ async fn as_many_logs_move_at_once_as_configured() {
             let partition = TopicPartition::new("t", partition);
             let made = logs.create(partition.clone(), None, true, LogConfig::default());
             made.await.unwrap().unwrap();
+            // A move waits until its log has a role.
+            let followed = logs.shards().run_on(partition.clone(), |hosted| {
+                hosted.become_follower(&Assignment { leader: BrokerId(2), ..Default::default() });
+                Ok(())
+            });
+            followed.await.unwrap().unwrap();
+
             let is_here = dirs[0].join(partition.to_string()).exists();
             let other = dirs[usize::from(is_here)].to_str().unwrap();
             logs.move_to(&partition, other, true).await.unwrap();

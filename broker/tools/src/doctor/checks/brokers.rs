@@ -60,7 +60,7 @@ pub(super) fn check_lease_without_quorum(facts: &Facts) -> Vec<Finding> {
         return Vec::new();
     }
 
-    let sentence = "no majority of ZooKeeper answers, so a leader refuses acks=1 too while a member of its ISR is absent, because that one may lead by now";
+    let sentence = "there is no majority within reach, so a leader refuses acks=1 too while a member of its ISR is absent, because that one may lead by now";
     let command = "bring the quorum back, and restart no broker before that. To serve in a later outage, at the risk of losing those \
         records, set failover.lease.ms=-1 on all brokers";
     vec![Rule::ServerDown.error(sentence, command)]

@@ -452,6 +452,12 @@ fn released_backup_is_verified_and_restored() {
     for added in ["log-start-offset-checkpoint", "partition-inventory"] {
         restored.remove(Path::new(added)).unwrap();
     }
+    for (log, offset) in [("compacted-0", 0), ("txn-0", 197), ("txn-1", 205)] {
+        restored.remove(Path::new(&format!("{log}/unconfirmed-from-{offset}"))).unwrap();
+    }
+    // The compacted log starts at 0 again, although its first batch has the offset 800.
+    let first = restored.remove(Path::new("compacted-0/00000000000000000000.log")).unwrap();
+    restored.insert("compacted-0/00000000000000000800.log".into(), first);
     assert_eq!(restored, contents(&single.path("kafka/logs")));
 
     // It has no checksums of offsets and epochs, but their sequence shows the damage.

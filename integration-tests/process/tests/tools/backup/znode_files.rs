@@ -183,6 +183,7 @@ fn keep_prunes_before_a_copy_that_fails() {
     }
 
     // A gap in the server's log ends the copy, as a full disk does.
+    fs::write(source.join("log.100000006"), log(&[EPOCH + 6], 1)).unwrap();
     fs::write(source.join("log.100000009"), log(&[EPOCH + 9], 1)).unwrap();
     assert!(!zk_backup(&source, &["--to", text(&backup), "--keep", "3"]).status.success());
     assert_lines(&zk_backup(&backup, &["--verify"]).success(), &["Verified 3 snapshot(s)"]);

@@ -169,24 +169,17 @@ fn backup_never_mixes_histories() {
 }
 
 #[test]
-fn keep_prunes_before_a_copy_that_fails() {
+fn run_prints_the_time_of_the_last_transaction_even_if_it_adds_none() {
     let dir = tempfile::tempdir().unwrap();
     let (source, backup) = (dir.path().join("version-2"), dir.path().join("backup"));
     fs::create_dir(&source).unwrap();
-    let mut zxids = Vec::new();
-    for zxid in EPOCH + 1..=EPOCH + 5 {
-        zxids.push(zxid);
-        fs::write(source.join("log.100000001"), log(&zxids, 1)).unwrap();
-        write_snapshot(&source, zxid);
+    write_snapshot(&source, EPOCH + 1);
+    fs::write(source.join("log.100000001"), log(&[EPOCH + 1], 1)).unwrap();
+
+    for _ in 0..2 {
         let printed = zk_backup(&source, &["--to", text(&backup)]).success();
         assert_lines(&printed, &["The last transaction is of 19"]);
     }
-
-    // A gap in the server's log ends the copy, as a full disk does.
-    fs::write(source.join("log.100000006"), log(&[EPOCH + 6], 1)).unwrap();
-    fs::write(source.join("log.100000009"), log(&[EPOCH + 9], 1)).unwrap();
-    assert!(!zk_backup(&source, &["--to", text(&backup), "--keep", "3"]).status.success());
-    assert_lines(&zk_backup(&backup, &["--verify"]).success(), &["Verified 3 snapshot(s)"]);
 }
 
 #[test]

@@ -101,7 +101,8 @@ fn variable_that_the_former_image_ignores_hides_no_data() {
     assert_file(lines, &named(), "dataDir=/d dataLogDir=/l");
     let host = named().with_file(&format!("{data}/version-2/snapshot.0"), "");
     let host = host.with_file(&format!("{logs}/version-2/log.1"), "");
-    assert_file(lines, &host, &expected);
+    assert!(refusal(lines, &host).contains("your volume at /d would stay unused"));
+    assert_file(&format!("{lines}\nZOO_DATA_DIR={data}"), &host, &expected);
     let notes = start("ZOO_DATA_DIR=/d", &host).plan.notes.concat();
     assert!(notes.contains(&format!("does not use that in {data}.")), "{notes}");
     // The logs belong to the other tree.

@@ -246,6 +246,11 @@ impl Peer {
         if self.is_snapshotting || !self.keeps_log() {
             return;
         }
+        // After a snapshot of another history, the next start would take the leader's digests for a sign of damage.
+        if self.divergence.found_in.is_some() {
+            return;
+        }
+
         let DatabaseOwner::Idle(database) = &mut self.db_owner else { return };
         if let Some(order) = DiskOrder::first_snapshot(database) {
             self.is_snapshotting = true;

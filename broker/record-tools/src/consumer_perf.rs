@@ -13,9 +13,11 @@ use proto_runtime::process::signals::Interrupt;
 
 use super::producer_perf::print_metrics;
 use crate::errors::Failure;
+use crate::shared::closing::{END_TIME, close_consumer};
 use crate::shared::consuming::{connect, consumer_options};
 use crate::shared::date_format::DateFormat;
 use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, Parser, TopicFilter, run_tool};
+use crate::shared::output::Output;
 use crate::shared::settings::Settings;
 
 const ABOUT: &str = "This tool is used to verify the consumer performance.";
@@ -112,7 +114,7 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
         );
     }
 
-    let mut interrupt = Interrupt::listen()?;
+    let mut interrupt = Interrupt::listen(END_TIME)?;
     let begun = Progress { time: now_ms(), ..Progress::default() };
     let mut consumer =
         connect(set, servers, CLIENT_ID, Some(group), subscription, consuming).await?;
@@ -126,7 +128,7 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
 
     read.time = now_ms();
     read.rebalancing = millis(consumer.rebalancing());
-    Interrupt::close(ended, consumer.close()).await;
+    close_consumer(consumer, &mut Output::new(), &mut interrupt).await;
 
     if !options.show_detailed_stats {
         let start = dates.format_millis(begun.time);

@@ -10,20 +10,18 @@ use bytes::Bytes;
 use clap::{Arg, Command, ValueHint};
 use proto::kafka::Str;
 use proto::kafka::messages::create_topics::CreatableTopic;
-use proto_client::kafka_client::admin::retry::list_offsets;
 use proto_client::kafka_client::cluster::parse_addresses;
 use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher};
-use proto_client::kafka_client::offsets::LATEST;
+use proto_client::kafka_client::offsets::{LATEST, list_offsets};
 use proto_client::kafka_client::producer::{Producer, ProducerRecord};
 use proto_client::kafka_client::{Cluster, Options as ClientOptions};
 use proto_runtime::process::clock::now_ms;
-use tokio::time::timeout;
 
 use crate::errors::Failure;
 use crate::shared::options::{
     ALWAYS, AdminClient, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, on_standard_error, run_tool,
 };
-use crate::shared::producing::{connect, producer_options};
+use crate::shared::producing::{Sent, connect, flush, producer_options};
 use crate::shared::settings::Settings;
 
 const USAGE: &str = "USAGE: kafka-e2e-latency.sh broker_list topic num_messages producer_acks message_size_bytes [optional] \
@@ -139,15 +137,18 @@ async fn run_benchmark(options: Options) -> Result<i32, Failure> {
         options: client,
         api_timeout: RECORD_TIMEOUT,
     };
-    let mut cluster = admin.connect().await?;
+    let cluster = admin.connect().await?;
 
-    let partitions = ensure_topic(&mut cluster, topic).await?;
+    let partitions = ensure_topic(&cluster, topic).await?;
     let times: BTreeMap<_, _> = (0..partitions).map(|n| ((Str::from(topic), n), LATEST)).collect();
-    let mut fetcher = Fetcher::new(cluster, FetchOptions::default());
-    for (partition, end) in list_offsets(fetcher.cluster(), times).await? {
+    let mut fetcher = Fetcher::new(cluster.clone(), FetchOptions::default());
+    for (partition, end) in list_offsets(&cluster, times).await? {
         let end = end.map_err(|error| Failure::from_code(error, None))?;
         fetcher.seek(partition, end);
     }
+    // The lookup of the leaders is no part of a latency.
+    fetcher.advance().await;
+
     let mut latencies = Vec::with_capacity(count.min(1 << 20));
     for number in 0..count {
         let record = options.make_record(number);
@@ -166,7 +167,7 @@ fn millis(time: Duration) -> f64 {
 }
 
 /// Number of the topic's partitions. Creates the topic if it is missing.
-async fn ensure_topic(cluster: &mut Cluster, topic: &str) -> Result<i32, Failure> {
+async fn ensure_topic(cluster: &Cluster, topic: &str) -> Result<i32, Failure> {
     let count = |known: &proto::kafka::messages::metadata::MetadataResponse| {
         let topic = known.topics.first().filter(|topic| topic.error_code.is_none());
         topic.map_or(0, |topic| topic.partitions.len() as i32)
@@ -214,11 +215,12 @@ async fn measure_round_trip(
     let value = record.value.clone().unwrap_or_default();
 
     // the request waits at the broker for the record
-    fetcher.start().await?;
+    fetcher.send_requests();
     let begun = Instant::now();
-    let sent = producer.send(record).await;
-    let lost = sent.err().into_iter().chain(producer.flush().await).next();
-    if let Some(lost) = lost {
+    let mut result = None;
+    producer.send(record).await;
+    flush(producer, &mut |sent| result = Some(sent)).await;
+    if let Some(Sent::Lost(lost)) = result {
         return Err(Failure(lost.reason.to_string()));
     }
     while !fetcher.has_records() {
@@ -229,9 +231,7 @@ async fn measure_round_trip(
                 "poll() timed out before finding a result (timeout:[{ms}])"
             )));
         }
-        fetcher.start().await?;
-        // one that brings nothing is followed by the next
-        let _ = timeout(limit.min(Duration::from_secs(1)), fetcher.receive()).await;
+        fetcher.advance().await;
     }
     let latency = begun.elapsed();
     let mut read = Vec::new();

@@ -164,8 +164,7 @@ async fn run_benchmark(options: &Options) -> Result<i32, Failure> {
     let mut set = Settings::load(file, "producer-props", &options.producer_props)?;
     let servers = options.bootstrap_server.as_ref();
     set.override_with_flag("bootstrap.servers", "bootstrap-server", servers);
-    let mut producing = producer_options(&mut set)?;
-    producing.keep_acked = true;
+    let producing = producer_options(&mut set)?;
     let duration = options.transaction_duration_ms.unwrap_or(0);
     let duration = u64::try_from(duration).ok().filter(|ms| *ms > 0);
     let transactions = match duration {

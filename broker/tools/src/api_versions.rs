@@ -9,7 +9,7 @@ use kafka_record_tools::shared::options::{
     ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool,
 };
 use proto::kafka::{ApiKey, VersionRange};
-use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::{Cluster, Target};
 
 const ABOUT: &str = "This tool helps to retrieve broker version information.";
 
@@ -46,19 +46,19 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 async fn execute(options: &Options) -> Result<i32, Failure> {
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
-    let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
-    for entry in describe_brokers(&mut cluster, "").await.values() {
+    let cluster = connect(servers.as_deref(), config.as_deref()).await?;
+    for entry in describe_brokers(&cluster, "").await.values() {
         println!("{entry}");
     }
     Ok(0)
 }
 
 /// Returns the entry of each broker by its id. `state` follows the rack.
-pub(crate) async fn describe_brokers(cluster: &mut Cluster, state: &str) -> BTreeMap<i32, String> {
+pub(crate) async fn describe_brokers(cluster: &Cluster, state: &str) -> BTreeMap<i32, String> {
     let mut entries = BTreeMap::new();
-    let brokers = cluster.brokers().to_vec();
+    let brokers = cluster.brokers();
     for broker in brokers {
-        let served = cluster.connect_broker(broker.node_id).await;
+        let served = cluster.connect(Target::Broker(broker.node_id)).await;
         let served = served.map_or_else(
             |error| format!("ERROR: {error}"),
             |connection| format_versions(connection.versions()),

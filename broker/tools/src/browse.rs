@@ -17,7 +17,7 @@ use kafka_record_tools::shared::options::{
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto_client::kafka_client::offsets::list_reachable_offsets;
-use proto_client::kafka_client::{Cluster, Connection};
+use proto_client::kafka_client::{Cluster, Connection, Target};
 use proto_page::records::{Leaders, Records};
 use proto_page::{Address, Audience, Cell, Page, Query, Route, Site, Subject, Table};
 use proto_runtime::net::listen::bind_host;
@@ -25,7 +25,6 @@ use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::runner::Service;
 use proto_status::cluster::{Partition, Topic};
 use proto_status::http::{self, Limits, Request, Response};
-use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::clients::fetch_list;
@@ -94,7 +93,7 @@ async fn serve(options: &Options) -> Result<(), Failure> {
             "",
             Audience::All,
         ),
-        cluster: Mutex::new(connect(Some(servers), options.command_config.as_deref()).await?),
+        cluster: connect(Some(servers), options.command_config.as_deref()).await?.without_retries(),
         records: Records::default(),
     });
 
@@ -112,7 +111,7 @@ struct Pages {
     /// `/` and the random word
     prefix: String,
     site: Site,
-    cluster: Mutex<Cluster>,
+    cluster: Cluster,
     records: Records,
 }
 
@@ -132,9 +131,9 @@ impl Pages {
 
     async fn page(&self, query: &Query) -> Page {
         match query.subject {
-            Subject::Acls => access::acls_page(query, &mut *self.cluster.lock().await).await,
-            Subject::Users => access::users_page(query, &mut *self.cluster.lock().await).await,
-            Subject::Clients => match fetch_list(&mut *self.cluster.lock().await).await {
+            Subject::Acls => access::acls_page(query, &self.cluster).await,
+            Subject::Users => access::users_page(query, &self.cluster).await,
+            Subject::Clients => match fetch_list(&self.cluster).await {
                 Ok(list) => list.page(query, now_ms()),
                 Err(failure) => Page::missing("Clients".to_owned(), &failure.0),
             },
@@ -167,8 +166,7 @@ impl Pages {
 
     /// Asks for all topics. A request that names one would create it on an old broker.
     async fn fetch_topics(&self) -> Result<BTreeMap<String, Topic>, String> {
-        let mut cluster = self.cluster.lock().await;
-        let answer = timeout(ANSWER_TIMEOUT, cluster.fetch_metadata(None)).await;
+        let answer = timeout(ANSWER_TIMEOUT, self.cluster.fetch_metadata(None)).await;
         let answer = answer.map_err(|_| "no broker has answered in time")?;
         let topics = answer.map_err(|error| error.to_string())?.topics;
         Ok(topics.into_iter().filter_map(describe).collect())
@@ -209,7 +207,7 @@ fn topics_page(query: &Query, topics: &BTreeMap<String, Topic>) -> Page {
 }
 
 struct TopicLeaders<'a> {
-    cluster: &'a Mutex<Cluster>,
+    cluster: &'a Cluster,
     name: &'a str,
 }
 
@@ -217,9 +215,8 @@ impl Leaders for TopicLeaders<'_> {
     async fn fetch_offsets(&self, partitions: &[i32], timestamp: i64) -> HashMap<i32, i64> {
         let times = partitions.iter().map(|index| ((self.name.into(), *index), timestamp));
         let times = times.collect();
-        let mut cluster = self.cluster.lock().await;
-        let Ok(Ok((found, _))) =
-            timeout(ANSWER_TIMEOUT, list_reachable_offsets(&mut cluster, &times, 0)).await
+        let Ok(Ok(found)) =
+            timeout(ANSWER_TIMEOUT, list_reachable_offsets(self.cluster, &times)).await
         else {
             return HashMap::new();
         };
@@ -227,8 +224,7 @@ impl Leaders for TopicLeaders<'_> {
     }
 
     async fn connect(&self, id: i32) -> Result<Option<Connection>, String> {
-        let mut cluster = self.cluster.lock().await;
-        let connected = timeout(ANSWER_TIMEOUT, cluster.connect_broker(id)).await;
+        let connected = timeout(ANSWER_TIMEOUT, self.cluster.connect(Target::Broker(id))).await;
         Ok(connected.ok().and_then(Result::ok))
     }
 }

@@ -9,7 +9,7 @@ use kafka_record_tools::shared::options::{
     ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool,
 };
 use proto::escape;
-use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::{Cluster, Target};
 use proto_page::clients::{Absence, Client, ClientList, Report};
 use proto_runtime::format::text::format_time;
 use proto_runtime::process::clock::now_ms;
@@ -52,8 +52,8 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 async fn execute(options: &Options) -> Result<i32, Failure> {
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
-    let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
-    let list = fetch_list(&mut cluster).await?;
+    let cluster = connect(servers.as_deref(), config.as_deref()).await?;
+    let list = fetch_list(&cluster).await?;
     let now_ms = now_ms();
     if options.json {
         let clients: Value = list.clients.iter().map(|one| to_json(one, now_ms)).collect();
@@ -70,7 +70,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
 }
 
 /// Asks each broker. The metadata has a broker that is down only among the replicas.
-pub(crate) async fn fetch_list(cluster: &mut Cluster) -> Result<ClientList, Failure> {
+pub(crate) async fn fetch_list(cluster: &Cluster) -> Result<ClientList, Failure> {
     let metadata = timeout(ANSWER_TIMEOUT, cluster.fetch_metadata(None)).await;
     let metadata = metadata.map_err(|_| Failure::new("No broker has answered in time."))??;
     let running: BTreeSet<i32> = metadata.brokers.iter().map(|one| one.node_id).collect();
@@ -85,7 +85,8 @@ pub(crate) async fn fetch_list(cluster: &mut Cluster) -> Result<ClientList, Fail
             if !running.contains(&id) {
                 return Err(Absence::Unreachable);
             }
-            let broker = cluster.connect_broker(id).await.map_err(|_| Absence::Unreachable)?;
+            let broker =
+                cluster.connect(Target::Broker(id)).await.map_err(|_| Absence::Unreachable)?;
             Report::fetch(&broker).await
         };
         reports.push((id, timeout(ANSWER_TIMEOUT, ask).await.unwrap_or(Err(Absence::Unreachable))));

@@ -13,7 +13,7 @@ use kafka_record_tools::shared::options::{
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
 use proto::kafka::messages::describe_cluster::DescribeClusterRequest;
-use proto_client::kafka_client::{Cluster, Connection};
+use proto_client::kafka_client::{Cluster, Connection, Target};
 use proto_security::secrets::shown_value;
 
 use crate::api_versions::describe_brokers;
@@ -135,13 +135,12 @@ async fn execute(command: &str, options: &Options) -> Result<String, Failure> {
         return ask_controllers(command, servers, options).await;
     }
 
-    let mut cluster =
-        connect(options.bootstrap_server.as_deref(), options.config.as_deref()).await?;
+    let cluster = connect(options.bootstrap_server.as_deref(), options.config.as_deref()).await?;
     if let Some(id) = options.id {
-        return unregister(&mut cluster, id).await;
+        return unregister(&cluster, id).await;
     }
     if command == "api-versions" {
-        let entries = describe_brokers(&mut cluster, " isFenced: false").await;
+        let entries = describe_brokers(&cluster, " isFenced: false").await;
         return Ok(Vec::from_iter(entries.into_values()).join("\n"));
     }
     if command == "list-endpoints" {
@@ -156,7 +155,7 @@ async fn execute(command: &str, options: &Options) -> Result<String, Failure> {
 
 /// Returns the table of the registered brokers, with the columns of Java's tool.
 fn format_endpoints(cluster: &Cluster) -> String {
-    let mut brokers: Vec<_> = cluster.brokers().iter().collect();
+    let mut brokers: Vec<_> = cluster.brokers().into_iter().collect();
     brokers.sort_by_key(|broker| broker.node_id);
 
     let host_width = brokers.iter().map(|broker| broker.host.len()).max().unwrap_or(0);
@@ -176,8 +175,8 @@ fn format_endpoints(cluster: &Cluster) -> String {
     rows.join("\n")
 }
 
-async fn unregister(cluster: &mut Cluster, id: i32) -> Result<String, Failure> {
-    let connection = cluster.connect_any().await?;
+async fn unregister(cluster: &Cluster, id: i32) -> Result<String, Failure> {
+    let connection = cluster.connect(Target::Any).await?;
     if connection.versions().iter().any(|(key, _)| *key == UNREGISTER_BROKER) {
         return Err(Failure::new(
             "This cluster runs on KRaft. Unregister its brokers with Apache's tool.",
@@ -185,7 +184,7 @@ async fn unregister(cluster: &mut Cluster, id: i32) -> Result<String, Failure> {
     }
 
     match request_unregistration(&connection, id).await? {
-        ErrorCode::NONE if cluster.brokers().iter().any(|broker| broker.node_id == id) => {
+        ErrorCode::NONE if cluster.brokers().into_iter().any(|broker| broker.node_id == id) => {
             Ok(format!(
                 "Broker {id} still runs. It gets no new replicas after it has stopped, unless it starts again."
             ))
@@ -256,8 +255,8 @@ async fn add_brokers_answer(failure: Failure, servers: &str, options: &Options) 
     let request =
         DescribeClusterRequest { endpoint_type: CONTROLLERS, ..DescribeClusterRequest::default() };
     let ask = async {
-        let mut cluster = connect(Some(servers), options.config.as_deref()).await?;
-        Ok::<_, Failure>(cluster.connect_any().await?.call(&request).await?)
+        let cluster = connect(Some(servers), options.config.as_deref()).await?;
+        Ok::<_, Failure>(cluster.call(Target::Any, &request).await?)
     };
     let why = match ask.await {
         Ok(response) if response.error_code == ErrorCode::MISMATCHED_ENDPOINT_TYPE => format!(

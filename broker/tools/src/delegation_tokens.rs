@@ -20,7 +20,7 @@ use proto::kafka::messages::describe_delegation_token::{
 };
 use proto::kafka::messages::expire_delegation_token::ExpireDelegationTokenRequest;
 use proto::kafka::messages::renew_delegation_token::RenewDelegationTokenRequest;
-use proto_client::kafka_client::Connection;
+use proto_client::kafka_client::{Cluster, Target};
 
 const ABOUT: &str = "This tool helps to create, renew, expire, or describe delegation tokens.";
 const ACTIONS: &[&str] = &["create", "renew", "expire", "describe"];
@@ -80,12 +80,11 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let renewers = parse_principals(&options.renewer_principal)?;
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
-    let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
-    let broker = cluster.connect_any().await?;
+    let cluster = connect(servers.as_deref(), config.as_deref()).await?;
     match action {
-        "create" => create(&broker, options, owners.first(), &renewers).await?,
-        "describe" => describe(&broker, &owners).await?,
-        _ => renew_or_expire(&broker, options, action).await?,
+        "create" => create(&cluster, options, owners.first(), &renewers).await?,
+        "describe" => describe(&cluster, &owners).await?,
+        _ => renew_or_expire(&cluster, options, action).await?,
     }
     Ok(0)
 }
@@ -134,7 +133,7 @@ fn check(code: ErrorCode) -> Result<(), Failure> {
 }
 
 async fn create(
-    broker: &Connection,
+    cluster: &Cluster,
     options: &Options,
     owner: Option<&Principal>,
     renewers: &[Principal],
@@ -160,7 +159,7 @@ async fn create(
         request.owner_principal_name = Some(owner.name().into());
     }
 
-    let created = broker.call(&request).await?;
+    let created = cluster.call(Target::Any, &request).await?;
     check(created.error_code)?;
     println!("Created delegation token with tokenId : {}", created.token_id);
     let renewer = |renewer: CreatableRenewers| DescribedDelegationTokenRenewer {
@@ -186,7 +185,7 @@ async fn create(
 
 /// Renews or expires a token.
 async fn renew_or_expire(
-    broker: &Connection,
+    cluster: &Cluster,
     options: &Options,
     action: &str,
 ) -> Result<(), Failure> {
@@ -201,7 +200,7 @@ async fn renew_or_expire(
     let (code, expiry) = if options.renew {
         let request =
             RenewDelegationTokenRequest { hmac, renew_period_ms: period, ..Default::default() };
-        let answer = broker.call(&request).await?;
+        let answer = cluster.call(Target::Any, &request).await?;
         (answer.error_code, answer.expiry_timestamp_ms)
     } else {
         let request = ExpireDelegationTokenRequest {
@@ -209,7 +208,7 @@ async fn renew_or_expire(
             expiry_time_period_ms: period,
             ..Default::default()
         };
-        let answer = broker.call(&request).await?;
+        let answer = cluster.call(Target::Any, &request).await?;
         (answer.error_code, answer.expiry_timestamp_ms)
     };
     check(code)?;
@@ -217,7 +216,7 @@ async fn renew_or_expire(
     Ok(())
 }
 
-async fn describe(broker: &Connection, owners: &[Principal]) -> Result<(), Failure> {
+async fn describe(cluster: &Cluster, owners: &[Principal]) -> Result<(), Failure> {
     match owners {
         [] => println!("Calling describe token operation for current user."),
         _ => println!(
@@ -235,7 +234,7 @@ async fn describe(broker: &Connection, owners: &[Principal]) -> Result<(), Failu
         owners: (!owners.is_empty()).then(|| owners.iter().map(owner).collect()),
         ..Default::default()
     };
-    let answer = broker.call(&request).await?;
+    let answer = cluster.call(Target::Any, &request).await?;
     check(answer.error_code)?;
     print!("Total number of tokens : {}", answer.tokens.len());
     print_tokens(&answer.tokens)

@@ -14,7 +14,7 @@ use kafka_record_tools::shared::options::{
     ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool,
 };
 use proto::kafka::{ErrorCode, Str};
-use proto_client::kafka_client::admin::retry::follow_leaders;
+
 use proto_client::kafka_client::offsets::delete_records;
 
 const ABOUT: &str =
@@ -47,15 +47,12 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let offsets = parse_offsets(&proto::java::text::decode(&text))?;
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
-    let mut cluster = connect(servers.as_deref(), config.as_deref()).await?;
+    let cluster = connect(servers.as_deref(), config.as_deref()).await?;
     println!("Executing records delete operation");
 
     let offsets =
         offsets.into_iter().map(|(tp, offset)| ((Str::from(&*tp.topic), tp.partition), offset));
-    let deleted = follow_leaders(offsets.collect(), async |offsets| {
-        delete_records(&mut cluster, offsets, OF_BROKERS).await
-    })
-    .await?;
+    let deleted = delete_records(&cluster, offsets.collect(), OF_BROKERS).await?;
 
     println!("Records delete operation completed:");
     for ((topic, partition), begin) in deleted {

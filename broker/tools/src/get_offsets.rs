@@ -12,8 +12,7 @@ use kafka_record_tools::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, TopicFilter, connect, on_standard_error, parse,
     split_list,
 };
-use proto_client::kafka_client::admin::retry::list_offsets;
-use proto_client::kafka_client::offsets::{EARLIEST, LATEST};
+use proto_client::kafka_client::offsets::{EARLIEST, LATEST, list_offsets};
 
 const ABOUT: &str = "An interactive shell for getting topic-partition offsets.";
 
@@ -77,8 +76,8 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     let rules = parse_rules(options)?;
     let time = parse_time(options.time.as_deref().unwrap_or("latest"))?;
     let config = options.command_config.as_deref();
-    let mut cluster = connect(servers.map(String::as_str), config).await?;
-    let metadata = fetch_all_topics(&mut cluster).await?;
+    let cluster = connect(servers.map(String::as_str), config).await?;
+    let metadata = fetch_all_topics(&cluster).await?;
     let mut times = BTreeMap::new();
     for topic in metadata.topics {
         if options.exclude_internal_topics && topic.is_internal {
@@ -100,7 +99,7 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     }
 
     let mut lines = BTreeMap::new();
-    for ((topic, partition), offset) in list_offsets(&mut cluster, times).await? {
+    for ((topic, partition), offset) in list_offsets(&cluster, times).await? {
         let name = format!("{topic}-{partition}");
         match offset {
             Ok(offset) if offset >= 0 => {

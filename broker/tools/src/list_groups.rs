@@ -83,8 +83,8 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 
 async fn list(options: &Options) -> Result<(), Failure> {
     let servers = options.bootstrap_server.as_deref();
-    let mut cluster = connect(servers, options.command_config.as_deref()).await?;
-    let groups = list_all_groups(&mut cluster, &[], &[]).await?;
+    let cluster = connect(servers, options.command_config.as_deref()).await?;
+    let groups = list_all_groups(&cluster, &[], &[]).await?;
 
     let mut rows = Vec::new();
     for group in groups.iter().filter(|group| options.selects(group)) {

@@ -29,9 +29,8 @@ use proto::kafka::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use proto::kafka::{ErrorCode, Str};
-use proto_client::kafka_client::admin::retry::Patience;
 use proto_client::kafka_client::transactions::{TransactionOptions, Transactions};
-use proto_client::kafka_client::{CallError, Cluster};
+use proto_client::kafka_client::{CallError, Cluster, Connection, Target};
 use proto_runtime::process::clock::now_ms;
 
 const ABOUT: &str = "usage: kafka-transactions.sh --bootstrap-server host:port [--command-config FILE] COMMAND ...\n\n\
@@ -41,8 +40,6 @@ const ABOUT: &str = "usage: kafka-transactions.sh --bootstrap-server host:port [
 
 const TOOL: Tool = Tool { about: ABOUT, alone: None, bad_value: on_standard_error };
 
-/// Time limit of the search for a coordinator.
-const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
 /// Partitions in one request.
 const MAX_PARTITIONS_PER_REQUEST: usize = 500;
 
@@ -146,14 +143,14 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 
 async fn execute(command: &str, options: &Options) -> Result<(), Failure> {
     let config = options.command_config.as_deref();
-    let mut cluster = connect(options.bootstrap_server.as_deref(), config).await?;
+    let cluster = connect(options.bootstrap_server.as_deref(), config).await?;
     match command {
-        "list" => list(&mut cluster, options).await,
-        "describe" => describe(&mut cluster, options).await,
-        "describe-producers" => describe_producers(&mut cluster, options).await,
-        "abort" => abort(&mut cluster, options).await,
-        TERMINATE => terminate(&mut cluster, options).await,
-        _ => find_hanging(&mut cluster, options).await,
+        "list" => list(&cluster, options).await,
+        "describe" => describe(&cluster, options).await,
+        "describe-producers" => describe_producers(&cluster, options).await,
+        "abort" => abort(&cluster, options).await,
+        TERMINATE => terminate(&cluster, options).await,
+        _ => find_hanging(&cluster, options).await,
     }
 }
 
@@ -164,7 +161,7 @@ fn failure_with_cause(what: &str, why: impl std::fmt::Display) -> Failure {
 
 /// Of all brokers, each with those that it coordinates.
 async fn list_transactions(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     request: &ListTransactionsRequest,
 ) -> Result<Vec<(i32, Listed)>, Failure> {
     let failed =
@@ -174,8 +171,7 @@ async fn list_transactions(
         .map_err(|e| failed(&e))?;
     let mut all = Vec::new();
     for id in brokers {
-        let connection = cluster.connect_broker(id).await.map_err(|e| failed(&e))?;
-        let answer = connection.call(request).await.map_err(|e| failed(&e))?;
+        let answer = cluster.call(Target::Broker(id), request).await.map_err(|e| failed(&e))?;
         if answer.error_code.is_some() {
             return Err(failed(&errors::message(answer.error_code, None)));
         }
@@ -184,7 +180,7 @@ async fn list_transactions(
     Ok(all)
 }
 
-async fn list(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+async fn list(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     let request = ListTransactionsRequest {
         duration_filter: options.duration_filter.unwrap_or(-1),
         ..ListTransactionsRequest::default()
@@ -218,25 +214,24 @@ async fn list(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
 
 /// Returns the state of a transactional id and its coordinator; `None`: it knows none.
 async fn fetch_state(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     id: &str,
 ) -> Result<Option<(i32, TransactionState)>, Failure> {
-    let mut patience = Patience(COORDINATOR_TIMEOUT);
-    let (coordinator, state) = loop {
-        let coordinator = cluster.find_txn_coordinator(id, COORDINATOR_TIMEOUT).await?;
-        let coordinator =
-            coordinator.map_err(|why| Failure(errors::message(why.code, why.reason())))?;
-        let request = DescribeTransactionsRequest {
-            transactional_ids: vec![id.into()],
-            ..DescribeTransactionsRequest::default()
-        };
-        let answer = coordinator.call(&request).await?;
-        let state = answer.transaction_states.into_iter().next();
-        let state = state.ok_or_else(|| Failure::new("the coordinator's answer is empty"))?;
-        if !patience.should_retry(state.error_code).await {
-            break (coordinator, state);
-        }
+    let request =
+        &DescribeTransactionsRequest { transactional_ids: vec![id.into()], ..Default::default() };
+    let ask = |broker: Connection| async move {
+        let state = broker.call(request).await?.transaction_states.pop();
+        Ok((broker, state))
     };
+    let answer =
+        cluster.repeat(Target::Transaction(id), ask, |(_, state)| Some(state.as_ref()?.error_code));
+    let (coordinator, state) = answer.await.map_err(|error| match error {
+        CallError::NoCoordinator { refusal, .. } => {
+            Failure(errors::message(refusal.code, refusal.reason()))
+        }
+        error => error.into(),
+    })?;
+    let state = state.ok_or_else(|| Failure::new("the coordinator's answer is empty"))?;
 
     match state.error_code {
         ErrorCode::NONE => Ok(Some((cluster.broker_id_of(&coordinator), state))),
@@ -252,7 +247,7 @@ fn partitions_of(state: &TransactionState) -> Vec<TopicPartition> {
     each.collect()
 }
 
-async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+async fn describe(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     let id = options.transactional_id.as_deref().unwrap_or_default();
     let what = format!("Failed to describe transaction state of transactional-id `{id}`");
     let state = fetch_state(cluster, id).await.map_err(|why| failure_with_cause(&what, why))?;
@@ -294,17 +289,18 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failur
 }
 
 /// Aborts the open transaction of an id and fences its producer, as the start of its next producer would.
-async fn terminate(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+async fn terminate(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     let id = options.transactional_id.as_deref().unwrap_or_default();
-    let mut successor = Transactions::new(TransactionOptions {
-        transactional_id: id.into(),
-        transaction_timeout: COORDINATOR_TIMEOUT,
-        retry_backoff: Duration::from_millis(100),
-        max_block: COORDINATOR_TIMEOUT,
-    });
+    let mut successor = Transactions::new(
+        cluster.clone(),
+        TransactionOptions {
+            transactional_id: id.into(),
+            transaction_timeout: Duration::from_secs(60),
+        },
+    );
 
     let what = format!("Failed to force terminate transactionalId `{id}`");
-    successor.init(cluster).await.map_err(|why| failure_with_cause(&what, why))?;
+    successor.init().await.map_err(|why| failure_with_cause(&what, why))?;
     Ok(())
 }
 
@@ -316,7 +312,7 @@ fn partition(options: &Options) -> TopicPartition {
 
 /// Returns the leader of a partition, or the requested replica.
 async fn choose_broker(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     of: &TopicPartition,
     named: Option<i32>,
 ) -> Result<i32, Failure> {
@@ -341,7 +337,7 @@ async fn choose_broker(
 
 /// The active producers of these partitions, as that broker knows them.
 async fn fetch_producers(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     broker: i32,
     partitions: &[TopicPartition],
 ) -> Result<Vec<(TopicPartition, ProducerState)>, Failure> {
@@ -359,7 +355,7 @@ async fn fetch_producers(
         topics: topics.collect(),
         ..DescribeProducersRequest::default()
     };
-    let answer = cluster.connect_broker(broker).await?.call(&request).await?;
+    let answer = cluster.call(Target::Broker(broker), &request).await?;
     let mut all = Vec::new();
 
     for topic in answer.topics {
@@ -374,7 +370,7 @@ async fn fetch_producers(
     Ok(all)
 }
 
-async fn describe_producers(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+async fn describe_producers(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     let partition = partition(options);
     let asked = async {
         let replica = choose_broker(cluster, &partition, options.broker_id).await?;
@@ -412,7 +408,7 @@ async fn describe_producers(cluster: &mut Cluster, options: &Options) -> Result<
     Ok(())
 }
 
-async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+async fn abort(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     let partition = partition(options);
     let missing = |name: &str| Failure(format!("Missing required argument --{name}"));
     let leader = choose_broker(cluster, &partition, None).await?;
@@ -467,7 +463,7 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
 
     let request =
         WriteTxnMarkersRequest { markers: vec![marker], ..WriteTxnMarkersRequest::default() };
-    let answer = cluster.connect_broker(leader).await?.call(&request).await?;
+    let answer = cluster.call(Target::Broker(leader), &request).await?;
     let topics = answer.markers.iter().flat_map(|marker| &marker.topics);
     let mut written = topics.flat_map(|topic| &topic.partitions);
     match written.find(|one| one.error_code.is_some()) {
@@ -481,7 +477,7 @@ async fn abort(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> 
 
 /// The partitions that are searched, by the broker that is asked for them.
 async fn partitions_to_search(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     options: &Options,
 ) -> Result<BTreeMap<i32, Vec<TopicPartition>>, CallError> {
     let topic = options.topic.as_deref();
@@ -505,7 +501,7 @@ async fn partitions_to_search(
 }
 
 /// Transactions that are open for longer than any may be, and that no coordinator is going to end.
-async fn find_hanging(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+async fn find_hanging(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     if options.topic.is_none() && options.broker_id.is_none() {
         return Err(Failure::new(
             "The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search",
@@ -568,7 +564,7 @@ async fn find_hanging(cluster: &mut Cluster, options: &Options) -> Result<(), Fa
 
 /// Where coordinators know of these producers' transactions.
 async fn known_transactions(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     open: &[(TopicPartition, ProducerState)],
 ) -> Result<BTreeSet<(i64, TopicPartition)>, Failure> {
     let mut expected = BTreeSet::new();

@@ -17,10 +17,9 @@ use proto::kafka::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use proto::kafka::{ErrorCode, Records, Refusal, Str, Uuid};
 use proto::records::Batch;
-use proto_client::kafka_client::admin::retry::RETRY_INTERVAL;
 use proto_client::kafka_client::admin::{AdminError, Resource};
 use proto_client::kafka_client::offsets::TopicPartition;
-use proto_client::kafka_client::{CallError, Cluster, Connection};
+use proto_client::kafka_client::{CallError, Cluster, Connection, Target};
 
 use super::error::BackupError;
 use crate::shared::configs::{alter_config, describe_config};
@@ -30,6 +29,7 @@ use crate::shared::listing;
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time that a broker may take to replicate records or to create a topic.
 const BROKER_TIMEOUT_MS: i32 = 30_000;
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Time for which a broker that cannot be reached is not asked for optional answers.
 const RECONNECT_AFTER_MS: u64 = 60_000;
 /// Bytes of each partition in a fetch for many partitions.
@@ -148,7 +148,7 @@ impl Brokers {
     pub(super) fn new(cluster: Cluster, timeout: Duration) -> Self {
         Self {
             // `retry` repeats whole attempts, also after a lost connection.
-            cluster: cluster.with_retry_timeout(Duration::ZERO),
+            cluster: cluster.without_retries(),
             timeout,
             leaders: HashMap::new(),
             unreachable: HashMap::new(),
@@ -221,7 +221,7 @@ impl Brokers {
 
         let leader = self.leaders.get(partition).copied();
         let leader = leader.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
-        Ok(self.cluster.connect_broker(leader).await?)
+        Ok(self.cluster.connect(Target::Broker(leader)).await?)
     }
 
     /// Returns the leader that has answered the last request for a partition.
@@ -248,7 +248,7 @@ impl Brokers {
 
     /// Returns the partitions of which a broker has logs. Makes one attempt.
     pub(super) async fn fetch_logs(&mut self, id: i32) -> Result<listing::Logs, CallError> {
-        listing::fetch_logs(&self.cluster.connect_broker(id).await?).await
+        listing::fetch_logs(&self.cluster.connect(Target::Broker(id)).await?).await
     }
 
     pub(super) async fn find_hidden(
@@ -274,7 +274,7 @@ impl Brokers {
         &mut self,
         topic: &str,
     ) -> Result<Vec<DescribeConfigsResourceResult>, BackupError> {
-        Ok(describe_config(&mut self.cluster, Resource::Topic, topic).await?)
+        Ok(describe_config(&self.cluster, Resource::Topic, topic).await?)
     }
 
     /// Sets keys of a topic, and deletes those without a value.
@@ -286,7 +286,7 @@ impl Brokers {
         if changes.is_empty() {
             return Ok(());
         }
-        alter_config(&mut self.cluster, Resource::Topic, topic, changes).await?;
+        alter_config(&self.cluster, Resource::Topic, topic, changes).await?;
         Ok(())
     }
 
@@ -411,7 +411,7 @@ impl Brokers {
             return Err(ErrorCode::BROKER_NOT_AVAILABLE.into());
         }
 
-        let connected = self.cluster.connect_broker(id).await;
+        let connected = self.cluster.connect(Target::Broker(id)).await;
         if connected.is_err() {
             self.unreachable.insert(id, Clock::start());
         }
@@ -426,7 +426,7 @@ impl Brokers {
 
     /// Returns a broker's value of a key, if it has one and shows it to this user.
     pub(super) async fn fetch_broker_config(&mut self, id: i32, key: &str) -> Option<Str> {
-        let configs = describe_config(&mut self.cluster, Resource::Broker, &id.to_string()).await;
+        let configs = describe_config(&self.cluster, Resource::Broker, &id.to_string()).await;
         configs.ok()?.into_iter().find(|config| config.name == key)?.value
     }
 
@@ -435,8 +435,7 @@ impl Brokers {
         self.retry(async |this| {
             let mut groups = BTreeMap::new();
             for broker in this.cluster.fetch_metadata(Some(&[])).await?.brokers {
-                let broker = this.cluster.connect_broker(broker.node_id).await?;
-                let listed = this.cluster.list_groups(&broker, &[], &[]).await?.into_iter();
+                let listed = this.cluster.list_groups(broker.node_id, &[], &[]).await?.into_iter();
                 groups.extend(listed.map(|group| (group.group_id, group.group_type == "share")));
             }
             Ok(groups)
@@ -489,7 +488,7 @@ impl Brokers {
         let request =
             InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..Default::default() };
         self.retry(async |this| {
-            let response = this.cluster.connect_any().await?.call(&request).await?;
+            let response = this.cluster.call(Target::Any, &request).await?;
             check(response.error_code)?;
             Ok(Producer { id: response.producer_id, epoch: response.producer_epoch })
         })

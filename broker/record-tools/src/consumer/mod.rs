@@ -17,13 +17,13 @@ use proto_client::kafka_client::consumer::{
     Consumer, ConsumerError, ConsumerOptions, Reset, Subscription,
 };
 use proto_client::kafka_client::fetcher::Delivered;
-use proto_client::kafka_client::offsets::TopicPartition;
 use proto_runtime::process::signals::Interrupt;
 use tokio::time::timeout;
 
 use self::formatter::Formatter;
 use self::options::Options;
 use crate::errors::Failure;
+use crate::shared::closing::{END_TIME, Place, close_consumer};
 use crate::shared::consuming::{connect, consumer_options, reset};
 use crate::shared::options::{Tool, TopicFilter, on_standard_error, parse};
 use crate::shared::output::{Output, while_read};
@@ -54,7 +54,7 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
 
     let mut shown = Shown::new(build_formatter(options)?, options);
     let mut consumer = build_consumer(options).await?;
-    let mut interrupt = Interrupt::listen()?;
+    let mut interrupt = Interrupt::listen(END_TIME)?;
     let mut code = 0;
     let work = print_messages(&mut consumer, &mut shown, options.timeout_ms);
     let ended = interrupt.run_until_signal(work).await;
@@ -69,15 +69,12 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
         Ok(Err(failure)) => {
             tracing::error!("Error processing message, terminating consumer process: {failure}");
         }
-        Err(signal) => {
-            shown.finish_message().await;
-            code = *signal;
-        }
+        Err(_) => {}
     }
 
-    shown.rewind_unwritten(|partition, offset| consumer.rewind(partition, offset));
-    Interrupt::close(ended.err(), consumer.close()).await;
-    eprintln!("Processed a total of {} messages", shown.count);
+    close_consumer(consumer, &mut shown.out, &mut interrupt).await;
+    eprintln!("Processed a total of {} messages", shown.count_written());
+    let code = interrupt.code().unwrap_or(code);
     if code != 0 && options.enable_systest_events {
         println!("shutdown_complete");
     }
@@ -87,18 +84,9 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
 /// Size of the output after which no further message is taken before a write.
 const MAX_BUFFERED_BYTES: usize = 1 << 16;
 
-/// A message in the buffer of the output.
-struct Buffered {
-    partition: TopicPartition,
-    offset: i64,
-    /// the place behind its last byte
-    end: usize,
-}
-
 struct Shown {
     formatter: Formatter,
-    out: Output,
-    buffered: Vec<Buffered>,
+    out: Output<Place>,
     count: i64,
     most: i64,
     skip_errors: bool,
@@ -110,8 +98,7 @@ impl Shown {
     fn new(formatter: Formatter, options: &Options) -> Self {
         Self {
             formatter,
-            out: Output::default(),
-            buffered: Vec::new(),
+            out: Output::new(),
             count: 0,
             most: options.max_messages.unwrap_or(-1),
             skip_errors: options.skip_message_on_error,
@@ -137,12 +124,8 @@ impl Shown {
         }
 
         let partition = (message.topic.clone(), message.partition);
-        let end = self.out.buffer.len();
-        self.buffered.push(Buffered { partition, offset: message.record.offset, end });
-
-        // A formatter may print nothing for a message.
-        let bytes = end.max(self.buffered.len() * size_of::<Buffered>());
-        if bytes > MAX_BUFFERED_BYTES || !self.wants_more() {
+        self.out.mark((partition, message.record.offset), begin);
+        if self.out.size() > MAX_BUFFERED_BYTES || !self.wants_more() {
             return ControlFlow::Break(());
         }
         ControlFlow::Continue(())
@@ -151,28 +134,12 @@ impl Shown {
     /// Writes the messages. Returns whether that has succeeded.
     async fn flush(&mut self) -> bool {
         let is_written = self.out.flush().await;
-        if is_written {
-            self.buffered.clear();
-        }
+        self.out.take_written();
         is_written
     }
 
-    /// Writes the rest of the message that a signal has interrupted.
-    async fn finish_message(&mut self) {
-        let whole = self.buffered.partition_point(|message| message.end <= self.out.written());
-        let start = self.buffered[..whole].last().map_or(0, |message| message.end);
-        if let Some(message) = self.buffered.get(whole) {
-            self.out.finish_record(start..message.end).await;
-        }
-    }
-
-    /// Gives back the messages that an error or a signal has left unwritten. The last `seek` in a partition has the lowest offset.
-    fn rewind_unwritten(&mut self, mut seek: impl FnMut(TopicPartition, i64)) {
-        let written = self.out.written();
-        for message in self.buffered.drain(..).rev().take_while(|message| message.end > written) {
-            self.count -= 1;
-            seek(message.partition, message.offset);
-        }
+    fn count_written(&self) -> i64 {
+        self.count - self.out.unwritten().count() as i64
     }
 }
 

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use super::formatter::Formatter;
 use super::formatter_properties;
 use crate::errors::Failure;
+use crate::shared::closing::{CLOSE_TIME, END_TIME};
 use crate::shared::consuming::connect_to_share_group;
 use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, Parser, run_tool};
 use crate::shared::output::{Output, while_read};
@@ -81,9 +82,9 @@ async fn consume(options: Options) -> Result<i32, Failure> {
         formatter_properties(set, class, [&options.key_deserializer, &options.value_deserializer])?;
     let formatter = Formatter::new(class, &properties, false)?;
     let mut consumer = build_consumer(&options, topic).await?;
-    let mut interrupt = Interrupt::listen()?;
+    let mut interrupt = Interrupt::listen(END_TIME)?;
     let mut count = 0;
-    let mut out = Output::default();
+    let mut out = Output::new();
     let work = print_messages(&mut consumer, &options, &formatter, outcome, &mut count, &mut out);
     let ended = interrupt.run_until_signal(work).await;
 
@@ -93,23 +94,33 @@ async fn consume(options: Options) -> Result<i32, Failure> {
             tracing::error!("Error processing message, terminating consumer process: {failure}");
             1
         }
-        Err(signal) => {
-            out.finish_record(0..out.buffer.len()).await;
-            *signal
-        }
+        Err(signal) => *signal,
     };
 
-    // An error or a signal has interrupted the write.
-    if out.written() < out.buffer.len() {
-        consumer.discard_acknowledgements();
+    acknowledge_written(&mut consumer, &mut out);
+    if let Some(end) = out.find_interrupted(&interrupt) {
+        // The reader may have stalled, and the user may not wait for it.
+        let acknowledged = timeout(interrupt.left_of(CLOSE_TIME), consumer.send_acknowledgements());
+        let _ = tokio::join!(acknowledged, out.finish_record(end, &mut interrupt));
+        acknowledge_written(&mut consumer, &mut out);
     }
 
-    Interrupt::close(ended.err(), consumer.close()).await;
-    eprintln!("Processed a total of {count} messages");
+    let close = consumer.close(interrupt.left_of(CLOSE_TIME));
+    interrupt.finish("the brokers, to acknowledge records and to leave the group", close).await;
+    eprintln!("Processed a total of {} messages", count - out.unwritten().count());
     if options.enable_systest_events {
         println!("shutdown_complete");
     }
-    Ok(code)
+    Ok(interrupt.code().unwrap_or(code))
+}
+
+/// The partition and the offset of a record, and its outcome once it is written.
+type Pending = (i32, i64, Acknowledgement);
+
+fn acknowledge_written(consumer: &mut ShareConsumer, out: &mut Output<Pending>) {
+    for (partition, offset, outcome) in out.take_written() {
+        consumer.acknowledge(partition, offset, outcome);
+    }
 }
 
 async fn build_consumer(options: &Options, topic: &str) -> Result<ShareConsumer, Failure> {
@@ -145,8 +156,8 @@ async fn print_messages(
     options: &Options,
     formatter: &Formatter,
     outcome: Acknowledgement,
-    count: &mut i64,
-    out: &mut Output,
+    count: &mut usize,
+    out: &mut Output<Pending>,
 ) -> Result<(), Failure> {
     let wait = options.timeout_ms.and_then(|ms| u64::try_from(ms).ok());
     let wait = wait.map_or(Duration::MAX, Duration::from_millis);
@@ -172,24 +183,26 @@ async fn print_messages(
             let flow =
                 if left == Some(0) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
             let begin = out.buffer.len();
-            let Err(failure) = formatter.write(&message, &mut out.buffer) else {
-                return (Some(outcome), flow);
-            };
-
-            out.buffer.truncate(begin);
-            if options.reject_message_on_error {
+            let mut outcome = outcome;
+            if let Err(failure) = formatter.write(&message, &mut out.buffer) {
+                out.buffer.truncate(begin);
+                if !options.reject_message_on_error {
+                    unprintable = Some(failure);
+                    return ControlFlow::Break(());
+                }
                 tracing::error!("Error processing message, rejecting this message: {failure}");
-                return (Some(Acknowledgement::Reject), flow);
+                outcome = Acknowledgement::Reject;
             }
 
-            unprintable = Some(failure);
-            (None, ControlFlow::Break(()))
+            out.mark((message.partition, message.record.offset, outcome), begin);
+            flow
         });
 
         if !consumer.keep_alive(out.flush()).await.map_err(failed)? {
             return Err(Failure::new("the last records were not printed, and return to the group"));
         }
 
+        acknowledge_written(consumer, out);
         unprintable.map_or(Ok(()), Err)?;
         if drained.map_err(failed)?.is_break() {
             break;

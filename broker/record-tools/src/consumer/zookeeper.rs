@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use proto::kafka::Str;
 use proto::zk::client::SessionState;
-use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher, PartitionFailure};
-use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition, list_offsets};
-use proto_client::kafka_client::reports::{REPORT_AFTER, Reported};
+use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher, PartitionFailure, Progress};
+use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
+use proto_client::kafka_client::reports::REPORT_AFTER;
 use proto_client::kafka_client::{Cluster, Options as ClientOptions, Security};
 use proto_client::zk_client::ZkEvents;
 use proto_runtime::process::clock::now_ms;
@@ -23,12 +23,11 @@ use super::old_group::{OldGroup, Wanted};
 use super::options::Options;
 use super::{Shown, build_formatter};
 use crate::errors::Failure;
+use crate::shared::closing::{CLOSE_TIME, END_TIME};
 use crate::shared::options::TopicFilter;
 use crate::shared::output::while_read;
 use crate::shared::settings::Settings;
 use crate::shared::znodes;
-
-const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
 struct OldConsumer {
     group: OldGroup,
@@ -38,7 +37,6 @@ struct OldConsumer {
     reset: i64,
     commit_interval: Option<Duration>,
     committed: BTreeMap<TopicPartition, i64>,
-    reported: Reported,
 }
 
 /// The settings that the properties give.
@@ -134,27 +132,33 @@ pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Fai
         reset: if options.from_beginning { EARLIEST } else { LATEST },
         commit_interval: plan.commit_interval,
         committed: BTreeMap::new(),
-        reported: Reported::default(),
     };
 
-    let mut interrupt = Interrupt::listen()?;
+    let mut interrupt = Interrupt::listen(END_TIME)?;
     let ended = interrupt.run_until_signal(consumer.run(&mut shown, options.timeout_ms));
-    let ended = match ended.await {
-        Ok(Ok(())) => None,
-        Ok(Err(failure)) => {
-            tracing::error!("Error processing message, stopping consumer: {failure}");
-            None
-        }
-        Err(signal) => {
-            shown.finish_message().await;
-            Some(signal)
-        }
-    };
+    if let Ok(Err(failure)) = ended.await {
+        tracing::error!("Error processing message, stopping consumer: {failure}");
+    }
 
-    shown.rewind_unwritten(|partition, offset| consumer.fetcher.seek(partition, offset));
-    eprintln!("Consumed {} messages", shown.count);
-    Interrupt::close(ended, consumer.close(plan.own_group)).await;
-    Ok(ended.unwrap_or(0))
+    let out = &mut shown.out;
+    out.take_written();
+    for (partition, offset) in out.unwritten() {
+        consumer.fetcher.seek(partition.clone(), *offset);
+    }
+    if let Some(end) = out.find_interrupted(&interrupt) {
+        let committed = timeout(interrupt.left_of(CLOSE_TIME), consumer.commit());
+        let _ = tokio::join!(committed, out.finish_record(end, &mut interrupt));
+        for (partition, offset) in out.take_written() {
+            consumer.fetcher.seek(partition, offset + 1);
+        }
+    }
+
+    eprintln!("Consumed {} messages", shown.count_written());
+    let close = timeout(interrupt.left_of(CLOSE_TIME), consumer.close(plan.own_group));
+    if interrupt.finish("ZooKeeper, to commit and to leave the group", close).await.is_err() {
+        tracing::warn!("ZooKeeper has not answered, so the last offsets may not be committed.");
+    }
+    Ok(interrupt.code().unwrap_or(0))
 }
 
 /// Java: `group_host-time-random`.
@@ -216,30 +220,19 @@ impl OldConsumer {
             done = done.and(self.group.delete_group().await);
         }
         if let Err(failure) = done {
-            tracing::warn!("{failure}");
+            tracing::warn!("The last offsets may not be committed: {failure}");
         }
         self.group.close().await;
     }
 
     /// One answer, one change of the group, or a short while.
     async fn poll_once(&mut self) -> Result<(), Failure> {
-        let started = self.fetcher.start().await;
-        // Leaders that can't be had yet are looked for again in the next step.
-        if let Some(error) = started.err().or(self.fetcher.take_unreachable()) {
-            let line = error.to_string();
-            if self.reported.is_due(&line) {
-                tracing::warn!("{line}");
-            }
-        }
-
         tokio::select! {
             event = self.events.recv() => self.on_event(event).await,
-            answer = timeout(RETRY_BACKOFF, self.fetcher.receive()) => {
-                for failure in answer.unwrap_or_default() {
-                    self.handle_fetch_error(failure).await?;
-                }
-                Ok(())
-            }
+            progress = self.fetcher.advance() => match progress {
+                Progress::Answer(failures) => failures.into_iter().try_for_each(|one| self.on_failure(one)),
+                Progress::Metadata | Progress::None => Ok(()),
+            },
         }
     }
 
@@ -273,55 +266,24 @@ impl OldConsumer {
                 Some(position) => Some(*position),
                 None => self.group.committed_offset(&partition).await?,
             };
-            match known {
+            match known.filter(|offset| *offset >= 0) {
                 Some(offset) => positions.insert(partition, offset),
                 None => fresh.insert(partition, self.reset),
             };
         }
 
         self.committed.clone_from(&positions);
-        positions.extend(self.offsets_at(fresh).await?);
+        positions.extend(fresh);
         self.fetcher.assign(positions);
         Ok(())
     }
 
-    async fn offsets_at(
-        &mut self,
-        mut times: BTreeMap<TopicPartition, i64>,
-    ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
-        let mut offsets = BTreeMap::new();
-        while !times.is_empty() {
-            if let Ok(found) = list_offsets(self.fetcher.cluster(), &times, 0).await {
-                for (partition, offset) in found {
-                    match offset {
-                        Ok(offset) => {
-                            times.remove(&partition);
-                            offsets.insert(partition, offset.max(0));
-                        }
-                        Err(error) if error.is_retriable() => {}
-                        Err(error) => return Err(Failure::from_code(error, None)),
-                    }
-                }
-            }
-
-            if !times.is_empty() {
-                tokio::time::sleep(RETRY_BACKOFF).await;
-            }
-        }
-        Ok(offsets)
-    }
-
-    async fn handle_fetch_error(&mut self, failure: PartitionFailure) -> Result<(), Failure> {
+    fn on_failure(&mut self, failure: PartitionFailure) -> Result<(), Failure> {
         match failure {
-            PartitionFailure::Refused(_, error) => Err(Failure::from_code(error, None)),
-            PartitionFailure::OutOfRange(partition, _) => {
-                let times = BTreeMap::from([(partition, self.reset)]);
-                for (partition, offset) in self.offsets_at(times).await? {
-                    self.fetcher.seek(partition, offset);
-                }
-                Ok(())
-            }
+            PartitionFailure::Refused(_, error) => return Err(Failure::from_code(error, None)),
+            PartitionFailure::OutOfRange(partition, _) => self.fetcher.seek(partition, self.reset),
         }
+        Ok(())
     }
 
     /// Commits what moved, where commits are automatic.

@@ -7,12 +7,13 @@
 pub(super) mod options;
 mod reader;
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, IsTerminal, Write};
 
 use bytes::{Bytes, BytesMut};
 use proto::kafka::ErrorCode;
-use proto_client::kafka_client::producer::{DeliveryError, Producer, ProducerRecord, Undelivered};
+use proto_client::kafka_client::producer::{DeliveryError, ProducerRecord, Undelivered};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::console::Piped;
 use tokio::sync::mpsc;
@@ -21,7 +22,7 @@ use self::options::{Options, RunOptions};
 use self::reader::LineReader;
 use crate::errors::Failure;
 use crate::shared::options::{Tool, on_standard_error, parse};
-use crate::shared::producing::connect;
+use crate::shared::producing::{Sent, connect, flush, receive, send};
 use crate::shared::settings::Settings;
 
 const TOOL: Tool = Tool {
@@ -50,34 +51,35 @@ async fn produce(options: &Options) -> Result<usize, Failure> {
     let mut reader = LineReader::new(&reader_properties(options)?)?;
     let mut producer = connect(&servers, &client_id, &topic, producer, security).await?;
     let mut lines = stdin_lines();
-    let topic = topic.as_str();
-    let mut lost = 0;
+    let lost = Cell::new(0);
+    let mut tell = |sent| {
+        if let Sent::Lost(undelivered) = sent {
+            lost.set(lost.get() + report_lost(&topic, &undelivered));
+        }
+    };
     let mut unreadable = None;
 
-    'read: while let Some(chunk) = lines.recv().await {
-        for line in &chunk {
-            let record = match reader.read(line, now_ms()) {
-                Ok(record) => record,
+    'read: while let Some(chunks) = receive(&mut producer, &mut lines, &mut tell).await {
+        for line in chunks.iter().flatten() {
+            match reader.read(line, now_ms()) {
+                Ok(record) => send(&mut producer, record, &mut tell).await,
                 Err(failure) => {
                     unreadable = Some(failure);
                     break 'read;
                 }
-            };
-
-            match producer.send(record).await {
-                Ok(full) if options.sync || full => lost += flush(topic, &mut producer).await,
-                Ok(_) => {}
-                Err(undelivered) => lost += report_lost(topic, &undelivered),
             }
-        }
 
-        if lines.is_empty() {
-            lost += flush(topic, &mut producer).await;
+            if options.sync {
+                flush(&mut producer, &mut tell).await;
+                if lost.get() > 0 {
+                    break 'read;
+                }
+            }
         }
     }
 
-    lost += flush(topic, &mut producer).await;
-    unreadable.map_or(Ok(lost), Err)
+    flush(&mut producer, &mut tell).await;
+    unreadable.map_or(Ok(lost.get()), Err)
 }
 
 fn reader_properties(options: &Options) -> Result<HashMap<String, String>, Failure> {
@@ -111,12 +113,6 @@ fn reader_properties(options: &Options) -> Result<HashMap<String, String>, Failu
     let properties = KEYS.iter().filter_map(pick).collect();
     set.finish()?;
     Ok(properties)
-}
-
-/// Gives how many records were lost.
-async fn flush(topic: &str, producer: &mut Producer) -> usize {
-    let undelivered = producer.flush().await;
-    undelivered.iter().map(|lost| report_lost(topic, lost)).sum()
 }
 
 /// Advice for an error that concerns the topic: an addition to the messages of Java's tool.

@@ -14,7 +14,7 @@ fn failure(error: ErrorCode, message: Option<&Str>) -> Failure {
 }
 
 pub async fn describe_config(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     resource: Resource,
     name: &str,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
@@ -36,7 +36,7 @@ pub async fn describe_config(
 
 /// Sets values, and deletes each key that has no value. Returns the broker's notes on keys that do not act at once.
 pub async fn alter_config<K: Into<Str>>(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     resource: Resource,
     name: &str,
     changes: impl IntoIterator<Item = (K, Option<String>)>,

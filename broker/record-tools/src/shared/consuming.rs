@@ -5,10 +5,10 @@ use std::time::Duration;
 use proto::java::text::is_word;
 use proto::kafka::Str;
 use proto_client::kafka_client::assignor::Assignor;
-use proto_client::kafka_client::cluster::parse_addresses;
+use proto_client::kafka_client::cluster::{Backoff, parse_addresses};
 use proto_client::kafka_client::consumer::{Consumer, ConsumerOptions, Reset, Subscription};
 use proto_client::kafka_client::fetcher::FetchOptions;
-use proto_client::kafka_client::membership::{GroupOptions, Membership};
+use proto_client::kafka_client::membership::GroupOptions;
 use proto_client::kafka_client::reports::REPORT_AFTER;
 use proto_client::kafka_client::share_consumer::{ShareConsumer, ShareOptions};
 use proto_client::kafka_client::{Cluster, Options as ClientOptions};
@@ -41,6 +41,7 @@ fn fetch_options(set: &mut Settings) -> Result<FetchOptions, Failure> {
         }
     };
 
+    let max_age = set.flag_or_key_duration("metadata.max.age.ms", None)?;
     let partition_bytes = set.parse_value("max.partition.fetch.bytes")?;
     Ok(FetchOptions {
         max_wait_ms: set.parse_value("fetch.max.wait.ms")?.unwrap_or(base.max_wait_ms),
@@ -48,6 +49,7 @@ fn fetch_options(set: &mut Settings) -> Result<FetchOptions, Failure> {
         max_bytes: set.parse_value("fetch.max.bytes")?.unwrap_or(base.max_bytes),
         max_partition_bytes: partition_bytes.unwrap_or(base.max_partition_bytes),
         read_committed,
+        metadata_max_age: max_age.unwrap_or(base.metadata_max_age),
         check_crcs: set.parse_value("check.crcs")?.unwrap_or(true),
     })
 }
@@ -71,15 +73,11 @@ pub(crate) fn consumer_options(
 ) -> Result<ConsumerOptions, Failure> {
     let interval = set.flag_or_key_duration("auto.commit.interval.ms", None)?;
     let commits = set.parse_value("enable.auto.commit")?.unwrap_or(commits);
-    let max_age = set.flag_or_key_duration("metadata.max.age.ms", None)?;
-    let backoff = set.flag_or_key_duration("retry.backoff.ms", None)?;
     Ok(ConsumerOptions {
         fetch: fetch_options(set)?,
         reset,
         from_beginning: false,
         auto_commit: commits.then(|| interval.unwrap_or(Duration::from_secs(5))),
-        metadata_max_age: max_age.unwrap_or(Duration::from_secs(300)),
-        retry_backoff: backoff.unwrap_or(Duration::from_millis(100)),
         max_poll_records: max_poll_records(set)? as usize,
         excludes_internal_topics: set.parse_value("exclude.internal.topics")?.unwrap_or(true),
     })
@@ -143,31 +141,32 @@ fn group_options(set: &mut Settings, group: String) -> Result<GroupOptions, Fail
         session_timeout: time("session.timeout.ms", 45_000)?,
         max_poll_interval: time("max.poll.interval.ms", 300_000)?,
         heartbeat_interval: time("heartbeat.interval.ms", 3000)?,
-        retry_backoff: time("retry.backoff.ms", 100)?,
         assignors,
         is_incremental,
         remote_assignor: remote_assignor.flatten(),
     })
 }
 
-/// Reads the last settings. Returns separate connections for fetches and for the group's coordinator.
-async fn connect_twice(
+/// Reads the last settings.
+async fn connect_cluster(
     mut set: Settings,
     servers: &str,
     client_id: &str,
-) -> Result<(Cluster, Cluster), Failure> {
+) -> Result<Cluster, Failure> {
     let mut client = client_options(&mut set, client_id)?;
     let may_create = set.parse_value("allow.auto.create.topics")?.unwrap_or(true);
+    let mut backoff = Backoff::default();
+    backoff.first = set.flag_or_key_duration("retry.backoff.ms", None)?.unwrap_or(backoff.first);
     for given_by_flags in ["bootstrap.servers", "group.id"] {
         set.get(given_by_flags);
     }
     client.security = set.finish()?;
 
     let addresses = parse_addresses(servers)?;
-    let mut cluster =
-        Cluster::new(addresses.clone(), client.clone()).with_topic_creation(may_create);
+    let cluster =
+        Cluster::new(addresses, client).with_backoff(backoff).with_topic_creation(may_create);
     cluster.check().await?;
-    Ok((cluster, Cluster::new(addresses, client)))
+    Ok(cluster)
 }
 
 /// A consumer, a member of `group` if there is one. Nothing of the settings may be left.
@@ -180,9 +179,8 @@ pub(crate) async fn connect(
     options: ConsumerOptions,
 ) -> Result<Consumer, Failure> {
     let group = group.map(|group| group_options(&mut set, group)).transpose()?;
-    let (cluster, coordinators) = connect_twice(set, servers, client_id).await?;
-    let membership = group.map(|group| Membership::new(coordinators, group));
-    Ok(Consumer::new(cluster, membership, subscription, options))
+    let cluster = connect_cluster(set, servers, client_id).await?;
+    Ok(Consumer::new(cluster, group, subscription, options))
 }
 
 /// A member of the share group `group`. Nothing of the settings may be left.
@@ -208,6 +206,6 @@ pub(crate) async fn connect_to_share_group(
         max_records: max_poll_records(&mut set)?,
     };
 
-    let (cluster, coordinators) = connect_twice(set, servers, client_id).await?;
-    Ok(ShareConsumer::new(cluster, coordinators, options))
+    let cluster = connect_cluster(set, servers, client_id).await?;
+    Ok(ShareConsumer::new(cluster, options))
 }

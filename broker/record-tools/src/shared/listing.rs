@@ -17,7 +17,7 @@ use proto::kafka::messages::metadata::MetadataResponse;
 use proto::kafka::types::Tags;
 use proto_client::kafka_client::admin::WithLogs;
 use proto_client::kafka_client::offsets::TopicPartition;
-use proto_client::kafka_client::{CallError, Cluster, Connection};
+use proto_client::kafka_client::{CallError, Cluster, Connection, Target};
 use proto_runtime::format::text::format_first_names;
 use proto_runtime::process::console::env_var;
 
@@ -58,7 +58,7 @@ pub(crate) async fn fetch_logs(broker: &Connection) -> Result<Logs, CallError> {
 }
 
 /// Returns the metadata of all topics. If a broker with logs lists no topic, this function waits, and then reports that.
-pub async fn fetch_all_topics(cluster: &mut Cluster) -> Result<MetadataResponse, CallError> {
+pub async fn fetch_all_topics(cluster: &Cluster) -> Result<MetadataResponse, CallError> {
     let clock = Clock::start();
     loop {
         let metadata = cluster.fetch_metadata(None).await?;
@@ -66,7 +66,7 @@ pub async fn fetch_all_topics(cluster: &mut Cluster) -> Result<MetadataResponse,
             return Ok(metadata);
         }
 
-        let broker = cluster.connect_any().await?;
+        let broker = cluster.connect(Target::Any).await?;
         let stored: BTreeSet<Str> =
             fetch_logs(&broker).await?.partitions.into_iter().map(|(topic, _)| topic).collect();
         let hidden = cluster.find_hidden(&stored).await?;
@@ -109,7 +109,7 @@ pub(crate) fn count_leaderless(metadata: &MetadataResponse, topic: &str) -> usiz
 
 /// Returns the running brokers, and reports if some of the `items` in an internal topic have no coordinator among them.
 pub async fn list_coordinators(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     topic: &str,
     items: &str,
 ) -> Result<Vec<i32>, CallError> {
@@ -128,20 +128,20 @@ pub async fn list_coordinators(
 
 /// Returns the groups of all brokers that have these states and types, sorted by name.
 pub async fn list_all_groups(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     states: &[String],
     types: &[String],
 ) -> Result<Vec<ListedGroup>, Failure> {
     let mut groups = Vec::new();
     for id in list_coordinators(cluster, OFFSETS_TOPIC, "groups").await? {
-        let broker = cluster.connect_broker(id).await?;
+        let broker = cluster.connect(Target::Broker(id)).await?;
         for (what, filter, since) in [("states", states, 4), ("types", types, 5)] {
             if !filter.is_empty() && broker.version_of::<ListGroupsRequest>()? < since {
                 let at = broker.address();
                 return Err(Failure(format!("the broker {at} does not tell the {what} of groups")));
             }
         }
-        groups.extend(cluster.list_groups(&broker, states, types).await?);
+        groups.extend(cluster.list_groups(id, states, types).await?);
     }
 
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));

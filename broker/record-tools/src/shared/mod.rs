@@ -1,6 +1,7 @@
 //! Parts that several tools use.
 
 pub mod argparse;
+pub(crate) mod closing;
 pub mod configs;
 pub(crate) mod consuming;
 pub mod controllers;

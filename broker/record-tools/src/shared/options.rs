@@ -8,9 +8,8 @@ use broker_common::flags::{Flag, Table, takes_value, usage};
 use proto::java::text::trim;
 use proto::kafka::Str;
 use proto_client::kafka_client::cluster::parse_addresses;
-use proto_client::kafka_client::{CallError, Cluster, Options as ClientOptions};
+use proto_client::kafka_client::{Cluster, Options as ClientOptions};
 use proto_runtime::format::java_regex::JavaRegex;
-use tokio::time::Instant;
 
 pub use broker_common::arguments::{Tool, on_standard_error, parse, parse_with_words};
 
@@ -31,10 +30,8 @@ pub const ZK_TLS_CONFIG_FILE: Flag = takes_value(
     "Property file with the broker's keys for TLS to ZooKeeper, such as zookeeper.ssl.truststore.location",
 );
 
-/// A broker that closes a connection sooner after a request has refused the client, for example for want of a login.
-const REFUSAL_TIME: Duration = Duration::from_secs(1);
-/// A broker that is just stopping closes connections at once too, so a refusal counts only when it is repeated.
-const MAX_REFUSALS: usize = 3;
+/// A broker gets 30 s for its work, as from Java's tools. If it hangs, time is left to ask its successor.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
 
 /// The action of tools without a choice of actions in their [`Table`]: rows that are always needed.
 pub const ALWAYS: &[&str] = &["run"];
@@ -118,10 +115,11 @@ impl AdminClient {
         set.get("bootstrap.servers");
         let api_timeout = set.flag_or_key_duration("default.api.timeout.ms", None)?;
         let request = set.flag_or_key_duration("request.timeout.ms", None)?;
+        let request = request.unwrap_or(REQUEST_TIMEOUT.clamp(timeout / 2, timeout));
         let mut options = ClientOptions {
             client_id: Str::from(set.get("client.id").unwrap_or("adminclient-1")),
             connect_timeout: timeout.min(ClientOptions::default().connect_timeout),
-            request_timeout: request.unwrap_or(timeout).min(api_timeout.unwrap_or(Duration::MAX)),
+            request_timeout: request.min(api_timeout.unwrap_or(Duration::MAX)),
             ..ClientOptions::default()
         };
         options.security = set.finish()?;
@@ -132,42 +130,14 @@ impl AdminClient {
         })
     }
 
-    /// Waits for a broker that knows its cluster. A broker that starts opens its port first, and later closes the
-    /// connections that it has kept waiting.
-    #[allow(clippy::disallowed_methods, reason = "measures the time that is left")]
+    /// Waits for a broker that knows its cluster.
     pub async fn connect(self) -> Result<Cluster, Failure> {
-        let mut cluster =
+        let cluster =
             Cluster::new(self.addresses, self.options).with_retry_timeout(self.api_timeout);
-        let begun = Instant::now();
-        let mut left = self.api_timeout;
-        let mut refusals = 0;
-
-        loop {
-            cluster.connect_any_within(left).await?;
-            let asked = Instant::now();
-            let error = match cluster.fetch_metadata(Some(&[])).await {
-                Ok(_) => return Ok(cluster),
-                Err(error @ CallError::Closed(_)) => error,
-                Err(error) => return Err(error.into()),
-            };
-
-            left = self.api_timeout.saturating_sub(begun.elapsed());
-            if left.is_zero() {
-                let last = Some(Box::new(error));
-                return Err(CallError::NoBroker { after: self.api_timeout, last }.into());
-            }
-
-            if asked.elapsed() >= REFUSAL_TIME {
-                tracing::warn!(
-                    "{error}, as while a broker starts; retrying for {} ms",
-                    left.as_millis()
-                );
-                continue;
-            }
-            refusals += 1;
-            if refusals == MAX_REFUSALS {
-                return Err(Failure(cluster.explain_failed_call(&error)));
-            }
+        cluster.wait_for_broker().await?;
+        match cluster.fetch_metadata(Some(&[])).await {
+            Ok(_) => Ok(cluster),
+            Err(error) => Err(Failure(cluster.explain_failed_call(&error))),
         }
     }
 }

@@ -12,14 +12,15 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::libc::{O_NOCTTY, O_NONBLOCK, PIPE_BUF};
 use nix::poll::{PollFd, PollFlags, poll};
+use proto_runtime::process::signals::Interrupt;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
+
+use super::closing::RECORD_TIME;
 
 /// Limit of one wait for room. A tool that ends waits for the thread with that wait.
 const ROOM_WAIT_MS: u8 = 200;
 const READER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// A tool ends within a second of a signal, and its last commit needs the rest of that time.
-const FINISH_TIMEOUT: Duration = Duration::from_millis(250);
 const STDOUT_LINK: &str = "/proc/self/fd/1";
 
 /// A terminal with room may take less than a piece. It is opened again, because the shell shares the flags of standard output.
@@ -35,33 +36,61 @@ static HAS_NAME: LazyLock<bool> =
 /// A file never makes its writer wait, and other consumers may append to it between two writes.
 static IS_FILE: LazyLock<bool> = LazyLock::new(|| std::path::Path::new(STDOUT_LINK).is_file());
 
-#[derive(Debug, Default)]
-pub(crate) struct Output {
+/// A buffer with the places of its records, each of which has a label of the caller's.
+#[derive(Debug)]
+pub(crate) struct Output<T> {
     pub(crate) buffer: Vec<u8>,
     written: usize,
+    records: Vec<(T, Range<usize>)>,
 }
 
-impl Output {
-    /// The number of bytes of the buffer that an unfinished [`Self::flush`] has written.
-    pub(crate) fn written(&self) -> usize {
-        self.written
+impl<T> Output<T> {
+    pub(crate) fn new() -> Self {
+        Self { buffer: Vec::new(), written: 0, records: Vec::new() }
     }
 
-    /// Writes the buffer, and empties it. Returns whether that has succeeded. The future may be dropped while it waits.
+    /// Notes that the bytes from `start` on are a record.
+    pub(crate) fn mark(&mut self, label: T, start: usize) {
+        self.records.push((label, start..self.buffer.len()));
+    }
+
+    /// Its size in memory. A formatter may print nothing for a record.
+    pub(crate) fn size(&self) -> usize {
+        self.buffer.len().max(size_of_val(&self.records[..]))
+    }
+
+    /// Writes the buffer. Returns whether that has succeeded. The future may be dropped while it waits.
     pub(crate) async fn flush(&mut self) -> bool {
-        let is_written = self.write_up_to(self.buffer.len()).await;
-        if is_written {
+        self.write_up_to(self.buffer.len()).await
+    }
+
+    /// Removes the records that are written completely, and returns their labels.
+    pub(crate) fn take_written(&mut self) -> Vec<T> {
+        let whole = self.records.partition_point(|(_, bytes)| bytes.end <= self.written);
+        if self.written == self.buffer.len() {
             self.buffer.clear();
             self.written = 0;
         }
-        is_written
+        self.records.drain(..whole).map(|(label, _)| label).collect()
     }
 
-    /// After a signal, writes the rest of a record that has begun. A reader that has stopped does not hold the tool up for long.
-    pub(crate) async fn finish_record(&mut self, record: Range<usize>) {
-        if record.start < self.written {
-            let _ = timeout(FINISH_TIMEOUT, self.write_up_to(record.end)).await;
-        }
+    /// Returns the labels of the records that are not written completely, the last one first.
+    pub(crate) fn unwritten(&self) -> impl Iterator<Item = &T> {
+        let records = self.records.iter().rev();
+        records.take_while(|(_, bytes)| bytes.end > self.written).map(|(label, _)| label)
+    }
+
+    /// Returns the end of the record that a signal has interrupted.
+    pub(crate) fn find_interrupted(&self, interrupt: &Interrupt) -> Option<usize> {
+        interrupt.code()?;
+        let (_, bytes) = self.records.iter().find(|(_, bytes)| bytes.end > self.written)?;
+        (bytes.start < self.written).then_some(bytes.end)
+    }
+
+    /// Writes the rest of that record, if its reader takes it in time.
+    pub(crate) async fn finish_record(&mut self, end: usize, interrupt: &mut Interrupt) {
+        let write = timeout(interrupt.left_of(RECORD_TIME), self.write_up_to(end));
+        let _ = interrupt.finish("the reader to take the rest of a record", write).await;
     }
 
     async fn write_up_to(&mut self, end: usize) -> bool {

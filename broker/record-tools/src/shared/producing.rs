@@ -5,15 +5,15 @@
     reason = "starts the thread that makes records, which goes by the clock"
 )]
 
+use std::num::NonZeroUsize;
 use std::time::{Duration, Instant};
 
 use proto::kafka::Str;
 use proto::records::Compression;
-use proto_client::kafka_client::cluster::parse_addresses;
+use proto_client::kafka_client::cluster::{Backoff, parse_addresses};
 use proto_client::kafka_client::partitioner::Partitioner;
-use proto_client::kafka_client::producer::{
-    Acked, Producer, ProducerOptions, ProducerRecord, Undelivered,
-};
+pub(crate) use proto_client::kafka_client::producer::Sent;
+use proto_client::kafka_client::producer::{Producer, ProducerOptions, ProducerRecord};
 use proto_client::kafka_client::reports::REPORT_AFTER;
 use proto_client::kafka_client::transactions::TransactionOptions;
 use proto_client::kafka_client::{Cluster, Options as ClientOptions, Security};
@@ -59,8 +59,10 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
     Ok(ProducerOptions {
         acks,
         compression,
-        retry_backoff: time("retry.backoff.ms", base.retry_backoff)?,
-        retry_backoff_max: time("retry.backoff.max.ms", base.retry_backoff_max)?,
+        backoff: Backoff {
+            first: time("retry.backoff.ms", base.backoff.first)?,
+            max: time("retry.backoff.max.ms", base.backoff.max)?,
+        },
         metadata_max_age: time("metadata.max.age.ms", base.metadata_max_age)?,
         request_timeout: time("request.timeout.ms", base.request_timeout)?,
         max_block: time("max.block.ms", base.max_block)?,
@@ -71,7 +73,9 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         retries: set.parse_value("retries")?.unwrap_or(base.retries),
         idempotence: idempotence.unwrap_or(acks == -1),
         partitioner: read_partitioner(set)?,
-        keep_acked: false,
+        max_in_flight: set
+            .parse_value("max.in.flight.requests.per.connection")?
+            .map_or(base.max_in_flight, NonZeroUsize::get),
     })
 }
 
@@ -117,8 +121,6 @@ pub(crate) fn transaction_options(
     Ok(TransactionOptions {
         transactional_id: transactional_id.into(),
         transaction_timeout: timeout.unwrap_or(Duration::from_secs(60)),
-        retry_backoff: producer.retry_backoff,
-        max_block: producer.max_block,
     })
 }
 
@@ -150,10 +152,10 @@ pub(crate) async fn connect(
             _ => Failure(format!("{form}\n {servers} is none")),
         }
     })?;
-    let mut cluster = Cluster::new(addresses, client);
+    let cluster = Cluster::new(addresses, client);
     cluster.check().await?;
     let seed = now_ms() as u64;
-    Ok(Producer::new(cluster, topic, options, seed))
+    Ok(Producer::new(&cluster, topic, options, seed))
 }
 
 /// A rate in records a second. A negative rate means no limit.
@@ -202,10 +204,24 @@ pub(crate) fn make_records(
     receiver
 }
 
-/// Result of sent records.
-pub(crate) enum Sent {
-    Acked(Acked),
-    Lost(Undelivered),
+/// Waits for further input while the producer works. Returns `None` at the end of the input.
+pub(crate) async fn receive<T>(
+    producer: &mut Producer,
+    input: &mut mpsc::Receiver<T>,
+    tell: &mut impl FnMut(Sent),
+) -> Option<Vec<T>> {
+    let mut arrived = Vec::new();
+    // An input that is always ready must leave the connections their turn.
+    tokio::task::yield_now().await;
+    loop {
+        producer.take_results().into_iter().for_each(&mut *tell);
+        let wants_more = !producer.is_saturated();
+        tokio::select! {
+            biased;
+            () = producer.advance() => {}
+            count = input.recv_many(&mut arrived, MAX_QUEUED_RECORDS), if wants_more => return (count > 0).then_some(arrived),
+        }
+    }
 }
 
 /// Sends records as they come: those that arrive while others are under way go together.
@@ -214,13 +230,12 @@ pub(crate) async fn send_all(
     records: &mut mpsc::Receiver<ProducerRecord>,
     mut tell: impl FnMut(Sent),
 ) {
-    let mut arrived = Vec::new();
-    while records.recv_many(&mut arrived, MAX_QUEUED_RECORDS).await > 0 {
-        for record in arrived.drain(..) {
+    while let Some(arrived) = receive(producer, records, &mut tell).await {
+        for record in arrived {
             send(producer, record, &mut tell).await;
         }
-        flush(producer, &mut tell).await;
     }
+    flush(producer, &mut tell).await;
 }
 
 /// Sends the records in transactions. One that is as old as `duration` when a record was sent is
@@ -231,10 +246,9 @@ pub(crate) async fn send_in_transactions(
     duration: Duration,
     mut tell: impl FnMut(Sent),
 ) -> Result<(), Failure> {
-    let mut arrived = Vec::new();
     let mut open: Option<Instant> = None;
-    while records.recv_many(&mut arrived, MAX_QUEUED_RECORDS).await > 0 {
-        for record in arrived.drain(..) {
+    while let Some(arrived) = receive(producer, records, &mut tell).await {
+        for record in arrived {
             let begun = *open.get_or_insert_with(Instant::now);
             send(producer, record, &mut tell).await;
             if begun.elapsed() >= duration {
@@ -242,7 +256,6 @@ pub(crate) async fn send_in_transactions(
                 open = None;
             }
         }
-        flush(producer, &mut tell).await;
     }
     commit(producer, &mut tell).await
 }
@@ -253,16 +266,20 @@ async fn commit(producer: &mut Producer, tell: &mut impl FnMut(Sent)) -> Result<
     committed.map_err(|error| Failure::new(error.to_string()))
 }
 
-async fn send(producer: &mut Producer, record: ProducerRecord, tell: &mut impl FnMut(Sent)) {
-    match producer.send(record).await {
-        Ok(true) => flush(producer, tell).await,
-        Ok(false) => {}
-        Err(lost) => tell(Sent::Lost(lost)),
-    }
+pub(crate) async fn send(
+    producer: &mut Producer,
+    record: ProducerRecord,
+    tell: &mut impl FnMut(Sent),
+) {
+    producer.send(record).await;
+    producer.take_results().into_iter().for_each(tell);
 }
 
+/// Waits until each record has its result.
 pub(crate) async fn flush(producer: &mut Producer, tell: &mut impl FnMut(Sent)) {
-    let lost = producer.flush().await;
-    producer.take_acked().into_iter().map(Sent::Acked).for_each(&mut *tell);
-    lost.into_iter().map(Sent::Lost).for_each(tell);
+    producer.take_results().into_iter().for_each(&mut *tell);
+    while !producer.is_idle() {
+        producer.advance().await;
+        producer.take_results().into_iter().for_each(&mut *tell);
+    }
 }

@@ -21,7 +21,7 @@ use proto_security::tls::Connector;
 use crate::errors::Failure;
 
 /// Keys of Java's clients that cannot matter to a tool. `client-keys.txt` in the tests lists the treatment of all keys.
-const WITHOUT_MEANING: [&str; 12] = [
+const WITHOUT_MEANING: [&str; 11] = [
     // Java's tools replace these classes too.
     "key.serializer",
     "value.serializer",
@@ -34,9 +34,8 @@ const WITHOUT_MEANING: [&str; 12] = [
     "metrics.num.samples",
     "metrics.recording.level",
     "metrics.sample.window.ms",
-    // These are upper limits. A record waits for no timer, and a producer has one request in flight.
+    // It is an upper limit, and a record waits for no timer.
     "linger.ms",
-    "max.in.flight.requests.per.connection",
 ];
 
 const JAAS: &str = "sasl.jaas.config";

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::{format_event, json_string, print_event};
 use crate::errors::Failure;
+use crate::shared::closing::{END_TIME, Place, close_consumer};
 use crate::shared::consuming::{connect, consumer_options, reset};
 use crate::shared::options::{ALWAYS, Parser, run_tool};
 use crate::shared::output::{Output, while_read};
@@ -91,7 +92,7 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     let consuming = consumer_options(&mut set, reset(Some(policy))?, false)?;
     let topic = options.topic.as_deref().unwrap_or_default();
     let subscription = Subscription::Topics(vec![topic.into()]);
-    let mut interrupt = Interrupt::listen()?;
+    let mut interrupt = Interrupt::listen(END_TIME)?;
     let group = options.group_id.clone();
     let consumer =
         connect(set, servers.as_str(), "consumer-1", group, subscription, consuming).await?;
@@ -102,8 +103,7 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
         options,
         left: options.max_messages.and_then(|most| u64::try_from(most).ok()),
         assigned: Vec::new(),
-        out: Output::default(),
-        unreported: BTreeMap::new(),
+        out: Output::new(),
     };
     let ended = match interrupt.run_until_signal(reader.run()).await {
         Ok(done) => {
@@ -115,11 +115,7 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
         Err(signal) => Some(signal),
     };
 
-    for (partition, summary) in reader.unreported {
-        reader.consumer.rewind(partition, summary.least);
-    }
-
-    Interrupt::close(ended, reader.consumer.close()).await;
+    close_consumer(reader.consumer, &mut reader.out, &mut interrupt).await;
     if !reader.assigned.is_empty() {
         print!("{}", format_partitions("partitions_revoked", &reader.assigned));
     }
@@ -150,9 +146,7 @@ struct Reader<'a> {
     /// `None`: no limit
     left: Option<u64>,
     assigned: Vec<TopicPartition>,
-    out: Output,
-    /// the records whose events are not written yet
-    unreported: BTreeMap<TopicPartition, Summary>,
+    out: Output<Place>,
 }
 
 impl Reader<'_> {
@@ -194,15 +188,15 @@ impl Reader<'_> {
             return Err(Failure::new("the last events were not printed"));
         }
 
-        self.unreported.clear();
+        self.out.take_written();
         Ok(())
     }
 
     fn read(&mut self) -> Result<(), proto_client::kafka_client::consumer::ConsumerError> {
-        let read = &mut self.unreported;
+        let mut read = BTreeMap::new();
         let left = &mut self.left;
         let verbose = self.options.verbose;
-        let _ = self.consumer.drain_records(|message| {
+        let drained = self.consumer.drain_records(|message| {
             let topic = message.topic;
             let partition = message.partition;
             let record = &message.record;
@@ -231,10 +225,10 @@ impl Reader<'_> {
                 }
                 None => ControlFlow::Continue(()),
             }
-        })?;
+        });
 
         if read.is_empty() {
-            return Ok(());
+            return drained.map(drop);
         }
 
         let count: u64 = read.values().map(|summary| summary.count).sum();
@@ -253,7 +247,13 @@ impl Reader<'_> {
             &[("count", count.to_string()), ("partitions", partitions)],
         );
         self.out.buffer.extend(line.bytes());
-        Ok(())
+
+        // The records of one poll count as written only with their summary.
+        for (partition, summary) in read {
+            self.out.mark((partition.clone(), summary.least), 0);
+            self.out.mark((partition, summary.most), 0);
+        }
+        drained.map(drop)
     }
 
     async fn commit(&mut self) {

@@ -7,9 +7,11 @@ use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::console::is_output_lost;
 use proto_runtime::process::signals::Interrupt;
 use serde_json::json;
+use tokio::time::timeout;
 
 use super::{json_string, print_event};
 use crate::errors::Failure;
+use crate::shared::closing::{CLOSE_TIME, END_TIME};
 use crate::shared::options::{ALWAYS, Parser, run_tool};
 use crate::shared::producing::{
     Pace, Sent, connect, flush, make_records, producer_options, send_all,
@@ -72,13 +74,12 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
     set.set_default("acks", options.acks.unwrap_or(-1));
     // what fails is to be seen
     set.set_default("retries", 0);
-    let mut producing = producer_options(&mut set)?;
-    producing.keep_acked = true;
+    let producing = producer_options(&mut set)?;
     let client_id = set.get("client.id").unwrap_or("producer-1").to_owned();
     set.get("bootstrap.servers");
     let security = set.finish()?;
     let topic = options.topic.clone().unwrap_or_default();
-    let mut interrupt = Interrupt::listen()?;
+    let mut interrupt = Interrupt::listen(END_TIME)?;
     let mut producer = connect(servers, &client_id, &topic, producing, security).await?;
     print_event("startup_complete", &[]);
 
@@ -129,7 +130,10 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
     };
     let sent = interrupt.run_until_signal(send_all(&mut producer, &mut records, &mut tell)).await;
     let ended = sent.err();
-    Interrupt::close(ended, flush(&mut producer, &mut tell)).await;
+    let flushed = timeout(interrupt.left_of(CLOSE_TIME), flush(&mut producer, &mut tell));
+    if interrupt.finish("the results of the last records", flushed).await.is_err() {
+        tracing::warn!("The last records have no result. They may or may not be stored.");
+    }
     print_event("shutdown_complete", &[]);
     let seconds = (now_ms() - begun).max(1) as f64 / 1000.0;
     let fields = [

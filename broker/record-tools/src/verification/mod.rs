@@ -13,9 +13,8 @@ use proto::kafka::messages::fetch::{
     FetchPartition, FetchRequest, FetchTopic, PartitionData, ReplicaState,
 };
 use proto::kafka::{Str, Uuid};
-use proto_client::kafka_client::admin::retry::list_offsets;
-use proto_client::kafka_client::offsets::{LATEST, group_by_topic};
-use proto_client::kafka_client::{CallError, Cluster, Connection};
+use proto_client::kafka_client::offsets::{LATEST, group_by_topic, list_offsets};
+use proto_client::kafka_client::{CallError, Cluster, Connection, Target};
 use proto_runtime::format::local_time::LocalTime;
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::console::is_output_lost;
@@ -71,8 +70,8 @@ struct Replicas {
 async fn execute(options: &Options) -> Result<i32, Failure> {
     let filter = options.topics_include.as_deref().unwrap_or(".*");
     let filter = TopicFilter::new(filter)?;
-    let mut cluster = connect(options.broker_list.as_deref(), None).await?;
-    let mut replicas = find(&mut cluster, &filter).await?;
+    let cluster = connect(options.broker_list.as_deref(), None).await?;
+    let mut replicas = find(&cluster, &filter).await?;
     if replicas.of_brokers.is_empty() {
         return Err(Failure::new(
             "No topics found. [topics-include] if specified, is either filtering out all topics or there is no topic.",
@@ -80,12 +79,12 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     }
 
     let time = options.time.unwrap_or(LATEST);
-    replicas.offsets = start_offsets(&mut cluster, &replicas, time).await?;
+    replicas.offsets = start_offsets(&cluster, &replicas, time).await?;
     println!("{}: verification process is started", now());
     let interval = Duration::from_millis(options.report_interval_ms.unwrap_or(30_000));
     let mut reported = Instant::now();
     while !is_output_lost() {
-        let fetched = fetch_all(&mut cluster, &replicas, options).await;
+        let fetched = fetch_all(&cluster, &replicas, options).await;
         let Comparison { progress, lines, have_parted } = compare(&mut replicas.offsets, &fetched);
         for line in lines {
             println!("{}: {line}", now());
@@ -113,7 +112,7 @@ fn now() -> LocalTime {
     LocalTime::from_millis(proto_runtime::process::clock::now_ms())
 }
 
-async fn find(cluster: &mut Cluster, filter: &TopicFilter) -> Result<Replicas, Failure> {
+async fn find(cluster: &Cluster, filter: &TopicFilter) -> Result<Replicas, Failure> {
     let metadata = fetch_all_topics(cluster).await?;
     let mut replicas =
         Replicas { of_brokers: BTreeMap::new(), ids: HashMap::new(), offsets: BTreeMap::new() };
@@ -134,7 +133,7 @@ async fn find(cluster: &mut Cluster, filter: &TopicFilter) -> Result<Replicas, F
 }
 
 async fn start_offsets(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     replicas: &Replicas,
     time: i64,
 ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
@@ -152,13 +151,13 @@ async fn start_offsets(
 
 /// The answers of all replicas; one that does not answer has nothing for now.
 async fn fetch_all(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     replicas: &Replicas,
     options: &Options,
 ) -> BTreeMap<TopicPartition, Fetched> {
     let mut asked = Vec::with_capacity(replicas.of_brokers.len());
     for (id, partitions) in &replicas.of_brokers {
-        let connection = cluster.connect_broker(*id).await;
+        let connection = cluster.connect(Target::Broker(*id)).await;
         let asks = async move { fetch(&connection?, partitions, replicas, options).await };
         asked.push((*id, asks));
     }

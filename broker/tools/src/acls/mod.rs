@@ -20,7 +20,7 @@ use proto::kafka::messages::create_acls::{AclCreation, CreateAclsRequest};
 use proto::kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use proto::kafka::messages::describe_acls::DescribeAclsRequest;
 use proto::kafka::{ErrorCode, Str};
-use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::{Cluster, Target};
 use proto_client::zk_client::{ClientConfig, ZkClient};
 
 use self::options::{Options, Wanted};
@@ -223,9 +223,7 @@ impl Store {
 
         let creations = entries.iter().map(creation).collect();
         let answer = cluster
-            .connect_any()
-            .await?
-            .call(&CreateAclsRequest { creations, ..CreateAclsRequest::default() })
+            .call(Target::Any, &CreateAclsRequest { creations, ..CreateAclsRequest::default() })
             .await?;
         check(
             answer.results.iter().map(|result| (result.error_code, result.error_message.as_ref())),
@@ -251,9 +249,7 @@ impl Store {
 
         let filters = filters.iter().map(filter).collect();
         let answer = cluster
-            .connect_any()
-            .await?
-            .call(&DeleteAclsRequest { filters, ..DeleteAclsRequest::default() })
+            .call(Target::Any, &DeleteAclsRequest { filters, ..DeleteAclsRequest::default() })
             .await?;
         let results = &answer.filter_results;
         check(results.iter().map(|result| (result.error_code, result.error_message.as_ref())))?;
@@ -281,7 +277,7 @@ impl Store {
             ..DescribeAclsRequest::default()
         };
 
-        let answer = cluster.connect_any().await?.call(&request).await?;
+        let answer = cluster.call(Target::Any, &request).await?;
         check([(answer.error_code, answer.error_message.as_ref())].into_iter())?;
         let mut found = Found::new();
         for one in &answer.resources {

@@ -8,7 +8,7 @@ use proto::kafka::messages::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResult,
 };
 use proto::kafka::{ErrorCode, Request};
-use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::{Cluster, Target};
 use proto_page::{Cell, Page, Query, Table};
 use proto_status::findings::Level;
 use tokio::time::timeout;
@@ -16,9 +16,9 @@ use tokio::time::timeout;
 use super::ANSWER_TIMEOUT;
 
 /// The error is a part of a sentence.
-async fn ask<R: Request>(cluster: &mut Cluster, request: &R) -> Result<R::Response, String> {
+async fn ask<R: Request>(cluster: &Cluster, request: &R) -> Result<R::Response, String> {
     let call = async {
-        let broker = cluster.connect_any().await?;
+        let broker = cluster.connect(Target::Any).await?;
         broker.call(request).await
     };
     let answer =
@@ -40,7 +40,7 @@ fn check(code: ErrorCode) -> Result<(), String> {
 }
 
 /// Adds a note to the page if the ACLs are unknown.
-async fn fetch_acls(cluster: &mut Cluster, page: &mut Page) -> Option<Vec<DescribeAclsResource>> {
+async fn fetch_acls(cluster: &Cluster, page: &mut Page) -> Option<Vec<DescribeAclsResource>> {
     let request = DescribeAclsRequest {
         resource_type_filter: ResourceType::Any.code(),
         resource_name_filter: None,
@@ -58,7 +58,7 @@ async fn fetch_acls(cluster: &mut Cluster, page: &mut Page) -> Option<Vec<Descri
 
 /// Adds a note to the page if the users of SCRAM are unknown.
 async fn fetch_scram_users(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     page: &mut Page,
 ) -> Option<Vec<DescribeUserScramCredentialsResult>> {
     let request = DescribeUserScramCredentialsRequest { users: None, ..Default::default() };
@@ -69,7 +69,7 @@ async fn fetch_scram_users(
         .ok()
 }
 
-pub(super) async fn acls_page(query: &Query, cluster: &mut Cluster) -> Page {
+pub(super) async fn acls_page(query: &Query, cluster: &Cluster) -> Page {
     let mut page = Page::titled("ACLs".to_owned());
     let Some(resources) = fetch_acls(cluster, &mut page).await else {
         return page;
@@ -113,7 +113,7 @@ pub(super) async fn acls_page(query: &Query, cluster: &mut Cluster) -> Page {
     page
 }
 
-pub(super) async fn users_page(query: &Query, cluster: &mut Cluster) -> Page {
+pub(super) async fn users_page(query: &Query, cluster: &Cluster) -> Page {
     let mut page = Page::titled("Users".to_owned());
     let scram = fetch_scram_users(cluster, &mut page).await;
     let acls = fetch_acls(cluster, &mut page).await;

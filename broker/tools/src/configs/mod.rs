@@ -94,7 +94,7 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), API_TIMEOUT)?;
-    let mut cluster = client.connect().await?;
+    let cluster = client.connect().await?;
     let kind = entities.kind();
     let resource = match kind {
         Kind::Topic => Resource::Topic,
@@ -102,12 +102,12 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
         Kind::Broker => Resource::Broker,
         Kind::BrokerLogger => Resource::BrokerLogger,
         Kind::User | Kind::Client | Kind::Ip if options.alter => {
-            quotas::alter(&mut cluster, entities, changes).await?;
+            quotas::alter(&cluster, entities, changes).await?;
             print_completed(entities);
             return Ok(());
         }
         Kind::User | Kind::Client | Kind::Ip => {
-            return quotas::describe(&mut cluster, entities).await;
+            return quotas::describe(&cluster, entities).await;
         }
         Kind::ClientMetrics => {
             return Err(End::Refused("client-metrics are there in KRaft mode only".into()));
@@ -115,18 +115,18 @@ async fn execute(options: &Options, entities: &Entities, changes: Changes) -> Re
     };
 
     if options.alter {
-        alter(&mut cluster, resource, &entities.names[0], changes).await?;
+        alter(&cluster, resource, &entities.names[0], changes).await?;
         print_completed(entities);
         return Ok(());
     }
 
     let names = match entities.names.first() {
         Some(name) => vec![name.clone()],
-        None => list_entities(&mut cluster, kind).await?,
+        None => list_entities(&cluster, kind).await?,
     };
     for name in names {
         print_heading(kind, &name, if options.all { "All" } else { "Dynamic" });
-        let configs = describe_config(&mut cluster, resource, &name).await?;
+        let configs = describe_config(&cluster, resource, &name).await?;
         for config in configs.iter().filter(|c| options.all || is_own(c, resource, &name)) {
             println!("  {}", format_config(config));
         }
@@ -152,7 +152,7 @@ fn print_completed(entities: &Entities) {
     }
 }
 
-async fn list_entities(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>, Failure> {
+async fn list_entities(cluster: &Cluster, kind: Kind) -> Result<Vec<String>, Failure> {
     if kind == Kind::Topic {
         let topics = fetch_all_topics(cluster).await?.topics.into_iter();
         let mut names: Vec<String> = topics.filter_map(|t| Some(t.name?.to_string())).collect();
@@ -165,7 +165,7 @@ async fn list_entities(cluster: &mut Cluster, kind: Kind) -> Result<Vec<String>,
         return Ok(groups.map(|group| group.group_id.to_string()).collect());
     }
 
-    let ids = cluster.brokers().iter().map(|broker| broker.node_id.to_string());
+    let ids = cluster.brokers().into_iter().map(|broker| broker.node_id.to_string());
     Ok(ids.chain([String::new()]).collect())
 }
 
@@ -217,7 +217,7 @@ fn format_config(config: &DescribeConfigsResourceResult) -> String {
 }
 
 async fn alter(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     resource: Resource,
     name: &str,
     changes: Changes,

@@ -18,7 +18,7 @@ use proto::kafka::messages::describe_user_scram_credentials::{
 };
 use proto::kafka::{ErrorCode, Str};
 use proto::sasl::scram::Mechanism;
-use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::{Cluster, Target};
 use proto_security::secrets::shown_value;
 
 use super::credentials::{NewCredential, new_salt};
@@ -39,7 +39,7 @@ fn entity_type(kind: Kind) -> &'static str {
     }
 }
 
-async fn find(cluster: &mut Cluster, entities: &Entities) -> Result<Vec<EntryData>, Failure> {
+async fn find(cluster: &Cluster, entities: &Entities) -> Result<Vec<EntryData>, Failure> {
     let components = entities.kinds.iter().enumerate().map(|(at, kind)| {
         let name = entities.names.get(at);
         ComponentData {
@@ -59,7 +59,7 @@ async fn find(cluster: &mut Cluster, entities: &Entities) -> Result<Vec<EntryDat
         strict: true,
         ..DescribeClientQuotasRequest::default()
     };
-    let response = cluster.connect_any().await?.call(&request).await?;
+    let response = cluster.call(Target::Any, &request).await?;
     if response.error_code.is_some() {
         let why = response.error_message.as_ref();
         return Err(Failure::from_code(response.error_code, why));
@@ -67,7 +67,7 @@ async fn find(cluster: &mut Cluster, entities: &Entities) -> Result<Vec<EntryDat
     Ok(response.entries.unwrap_or_default())
 }
 
-pub(super) async fn describe(cluster: &mut Cluster, entities: &Entities) -> Result<(), End> {
+pub(super) async fn describe(cluster: &Cluster, entities: &Entities) -> Result<(), End> {
     for entry in find(cluster, entities).await? {
         let values: Vec<String> =
             entry.values.iter().map(|v| format!("{}={}", v.key, format_double(v.value))).collect();
@@ -93,14 +93,14 @@ fn describe_entity(entity: &[EntityData]) -> String {
     parts.join(", ")
 }
 
-async fn print_credentials(cluster: &mut Cluster, users: &[String]) -> Result<(), Failure> {
+async fn print_credentials(cluster: &Cluster, users: &[String]) -> Result<(), Failure> {
     let named =
         users.iter().map(|name| UserName { name: name.as_str().into(), ..UserName::default() });
     let request = DescribeUserScramCredentialsRequest {
         users: (!users.is_empty()).then(|| named.collect()),
         ..DescribeUserScramCredentialsRequest::default()
     };
-    let response = cluster.connect_any().await?.call(&request).await?;
+    let response = cluster.call(Target::Any, &request).await?;
     if response.error_code.is_some() {
         let why = response.error_message.as_ref();
         return Err(Failure::from_code(response.error_code, why));
@@ -132,7 +132,7 @@ async fn print_credentials(cluster: &mut Cluster, users: &[String]) -> Result<()
 }
 
 pub(super) async fn alter(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     entities: &Entities,
     changes: Changes,
 ) -> Result<(), End> {
@@ -188,7 +188,7 @@ pub(super) async fn alter(
         ..AlterClientQuotasRequest::default()
     };
 
-    let response = cluster.connect_any().await?.call(&request).await?;
+    let response = cluster.call(Target::Any, &request).await?;
     let mut failed = response.entries.iter();
     match failed.find(|entry| entry.error_code.is_some()) {
         Some(entry) => {
@@ -199,7 +199,7 @@ pub(super) async fn alter(
 }
 
 async fn alter_credentials(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     entities: &Entities,
     added: &BTreeMap<String, String>,
     deleted: &[String],
@@ -238,7 +238,7 @@ async fn alter_credentials(
     });
     request.deletions = deletions.collect();
 
-    let response = cluster.connect_controller().await?.call(&request).await?;
+    let response = cluster.call(Target::Controller, &request).await?;
     let mut failed = response.results.iter();
     match failed.find(|result| result.error_code.is_some()) {
         Some(result) => {

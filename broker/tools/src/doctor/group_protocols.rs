@@ -1,15 +1,15 @@
 //! Running groups of Kafka 4's protocols, and the brokers that do not serve them.
 
-use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::{Cluster, Target};
 use proto_status::doctor::facts::{Facts, Kafka};
 use proto_status::findings::Finding;
 use proto_status::findings::group_protocols::{finding, serves_new_protocols, uses_new_protocol};
 
 /// Asks the brokers that can be reached. Other checks report those that do not answer.
-pub(super) async fn add_group_protocols(cluster: &mut Cluster, kafka: &mut Kafka) {
+pub(super) async fn add_group_protocols(cluster: &Cluster, kafka: &mut Kafka) {
     let mut serving = Vec::new();
     for id in &kafka.answering_brokers() {
-        match cluster.connect_broker(*id).await {
+        match cluster.connect(Target::Broker(*id)).await {
             Ok(broker) if serves_new_protocols(&broker) => serving.push(broker),
             Ok(_) => kafka.classic_brokers.push(*id),
             Err(_) => {}

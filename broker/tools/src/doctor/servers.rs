@@ -16,7 +16,7 @@ use proto_client::kafka_client::admin::{Keys, Resource};
 use proto_client::kafka_client::offsets::{
     EARLIEST, LATEST, TopicPartition, list_reachable_offsets,
 };
-use proto_client::kafka_client::{CallError, Cluster};
+use proto_client::kafka_client::{CallError, Cluster, Target};
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
@@ -78,9 +78,8 @@ pub(super) async fn is_any_open(servers: &str) -> bool {
 pub(super) async fn query_kafka(servers: &str, config: Option<&str>) -> Result<Kafka, Unanswered> {
     let client = AdminClient::new(Some(servers), config, BROKER_TIMEOUT);
     let client = client.map_err(|failure| Unanswered::Refused(failure.0))?;
-    let mut cluster =
-        Cluster::new(client.addresses, client.options).with_retry_timeout(BROKER_TIMEOUT);
-    cluster.connect_any_within(client.api_timeout).await?;
+    let cluster = Cluster::new(client.addresses, client.options).with_retry_timeout(BROKER_TIMEOUT);
+    cluster.with_retry_timeout(client.api_timeout).wait_for_broker().await?;
 
     let metadata = cluster.fetch_metadata(None).await?;
     let mut kafka = Kafka {
@@ -95,12 +94,12 @@ pub(super) async fn query_kafka(servers: &str, config: Option<&str>) -> Result<K
     let are_open = join_bounded(probes.collect()).await;
     let closed = kafka.brokers.keys().zip(are_open).filter(|(_, is)| !is);
     kafka.unreachable = closed.map(|(id, _)| *id).collect();
-    add_settings(&mut cluster, &mut kafka).await?;
-    probe_brokers(&mut cluster, &mut kafka).await;
-    add_broker_settings(&mut cluster, &mut kafka).await;
-    super::group_protocols::add_group_protocols(&mut cluster, &mut kafka).await;
-    add_hidden_topics(&mut cluster, &mut kafka).await?;
-    add_record_times(&mut cluster, &mut kafka).await?;
+    add_settings(&cluster, &mut kafka).await?;
+    probe_brokers(&cluster, &mut kafka).await;
+    add_broker_settings(&cluster, &mut kafka).await;
+    super::group_protocols::add_group_protocols(&cluster, &mut kafka).await;
+    add_hidden_topics(&cluster, &mut kafka).await?;
+    add_record_times(&cluster, &mut kafka).await?;
     Ok(kafka)
 }
 
@@ -124,7 +123,7 @@ fn to_topic(topic: &MetadataResponseTopic) -> Topic {
     }
 }
 
-async fn add_settings(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(), CallError> {
+async fn add_settings(cluster: &Cluster, kafka: &mut Kafka) -> Result<(), CallError> {
     let keys = [MIN_IN_SYNC, UNCLEAN, CLEANUP, RETENTION_MS, RETENTION_BYTES];
     let names: Vec<&str> = kafka.topics.iter().map(|topic| topic.name.as_str()).collect();
     let results = cluster.describe_configs(Resource::Topic, &names, Keys::Only(&keys)).await?;
@@ -162,7 +161,7 @@ fn fetch_topic_configs(found: &DescribeConfigsResult) -> TopicSettings {
 }
 
 /// Adds the values that the checks judge. Of the default factors only that for offsets counts: every group needs it.
-async fn add_broker_settings(cluster: &mut Cluster, kafka: &mut Kafka) {
+async fn add_broker_settings(cluster: &Cluster, kafka: &mut Kafka) {
     let keys = settings::FACTORS.iter().map(|(key, ..)| *key).chain(differences::broker_keys());
     let counts = settings::PARTITION_COUNTS.map(|count| count.key);
     let keys: Vec<&str> = keys.chain(counts).collect();
@@ -189,9 +188,9 @@ async fn add_broker_settings(cluster: &mut Cluster, kafka: &mut Kafka) {
 }
 
 /// Adds the log directories of each broker, or notes that it does not answer.
-async fn probe_brokers(cluster: &mut Cluster, kafka: &mut Kafka) {
+async fn probe_brokers(cluster: &Cluster, kafka: &mut Kafka) {
     for id in &kafka.answering_brokers() {
-        let probe = async { probe_broker(&cluster.connect_broker(*id).await?).await };
+        let probe = async { probe_broker(&cluster.connect(Target::Broker(*id)).await?).await };
         let answer = match probe.await {
             Ok(Some(answer)) => answer,
             Ok(None) => continue,
@@ -233,7 +232,7 @@ fn log_dir(broker: i32, dir: &DescribeLogDirsResult) -> LogDir {
 }
 
 /// Metadata leaves out the topics that a client may not describe. The log directories have their names.
-async fn add_hidden_topics(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(), CallError> {
+async fn add_hidden_topics(cluster: &Cluster, kafka: &mut Kafka) -> Result<(), CallError> {
     let stored = kafka.log_dirs.iter().flat_map(|dir| dir.partitions.keys());
     let mut unlisted: BTreeSet<&str> = stored.map(|(topic, _)| topic.as_str()).collect();
     for topic in &kafka.topics {
@@ -248,17 +247,17 @@ async fn add_hidden_topics(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(
 
 /// The offset at a time in each partition that has one.
 async fn offsets_at(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     partitions: &[TopicPartition],
     time: i64,
 ) -> Result<BTreeMap<TopicPartition, i64>, CallError> {
     let times = partitions.iter().map(|one| (one.clone(), time)).collect();
-    let (found, _) = list_reachable_offsets(cluster, &times, 0).await?;
+    let found = list_reachable_offsets(cluster, &times).await?;
     let offsets = found.into_iter().filter_map(|(name, offset)| Some((name, offset.ok()?)));
     Ok(offsets.filter(|(_, offset)| *offset >= 0).collect())
 }
 
-async fn add_record_times(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<(), CallError> {
+async fn add_record_times(cluster: &Cluster, kafka: &mut Kafka) -> Result<(), CallError> {
     let mut led: Vec<TopicPartition> = Vec::new();
     for topic in &kafka.topics {
         let asked = topic.partitions.iter().filter(|one| !kafka.has_failed_probe(one.leader));
@@ -266,7 +265,9 @@ async fn add_record_times(cluster: &mut Cluster, kafka: &mut Kafka) -> Result<()
     }
 
     // version 0 answers by the times of files
-    if led.is_empty() || cluster.connect_any().await?.version_of::<ListOffsetsRequest>()? == 0 {
+    if led.is_empty()
+        || cluster.connect(Target::Any).await?.version_of::<ListOffsetsRequest>()? == 0
+    {
         return Ok(());
     }
 

@@ -68,7 +68,7 @@ async fn elect(
     partitions: Option<&BTreeSet<TopicPartition>>,
     timeout_ms: i32,
 ) -> Result<Results, Failure> {
-    let mut cluster = client.connect().await?;
+    let cluster = client.connect().await?;
     let partitions = partitions.map(|all| all.iter().map(|tp| (&*tp.topic, tp.partition)));
     let request = election_request(election_type, partitions, timeout_ms);
     let response = cluster.call_controller(&request, |response| {
@@ -105,7 +105,7 @@ async fn elect(
 
     // The controller elects no broker that has lost its log. With Apache's brokers, an empty log would lead.
     if !without_candidate.is_empty() {
-        match recover::start_empty_if_all_are_lost(&mut cluster, &without_candidate).await {
+        match recover::start_empty_if_all_are_lost(&cluster, &without_candidate).await {
             Ok(elected) => {
                 results.failed.retain(|(tp, _)| !elected.contains(tp));
                 results.elected.extend(elected);

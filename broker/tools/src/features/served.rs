@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use broker_common::config::group::GroupProtocol;
 use kafka_record_tools::errors::Failure;
 use kafka_record_tools::shared::controllers::Controllers;
-use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::{Cluster, Target};
 
 use super::catalog::{ELIGIBLE_VERSION, FEATURES, GROUP_VERSION, SHARE_VERSION};
 
@@ -21,10 +21,10 @@ fn to_levels(is_served: impl Fn(&str) -> bool) -> Levels {
     FEATURES.iter().map(|(name, _)| ((*name).to_owned(), is_served(name).into())).collect()
 }
 
-pub(super) async fn ask_broker(mut cluster: Cluster, id: Option<i32>) -> Result<Levels, Failure> {
+pub(super) async fn ask_broker(cluster: Cluster, id: Option<i32>) -> Result<Levels, Failure> {
     let broker = match id {
-        Some(id) => cluster.connect_broker(id).await?,
-        None => cluster.connect_any().await?,
+        Some(id) => cluster.connect(Target::Broker(id)).await?,
+        None => cluster.connect(Target::Any).await?,
     };
     let lists = |key: i16| broker.versions().iter().any(|(listed, _)| *listed == key);
     if lists(DESCRIBE_QUORUM) {

@@ -14,7 +14,7 @@ const CLASSIC: i8 = 0;
 const UPGRADED: i8 = 1;
 
 pub(super) async fn describe(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     options: &Options,
     group: &DescribedGroup,
     coordinator: &str,
@@ -43,7 +43,7 @@ fn partitions_of(assignment: &Assignment) -> Vec<TopicPartition> {
 }
 
 async fn format_offsets(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     group: &DescribedGroup,
     verbose: bool,
 ) -> Result<String, Failure> {

@@ -110,13 +110,13 @@ async fn execute(options: &Options, action: Action, filters: &Filters) -> Result
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;
-    let mut cluster = client.connect().await?;
+    let cluster = client.connect().await?;
     match action {
-        Action::List => list(&mut cluster, options, filters).await,
-        Action::Describe => describe(&mut cluster, options).await,
-        Action::Delete => delete(&mut cluster, options).await,
-        Action::ResetOffsets => reset::run(&mut cluster, options).await,
-        Action::DeleteOffsets => delete_offsets(&mut cluster, options).await,
+        Action::List => list(&cluster, options, filters).await,
+        Action::Describe => describe(&cluster, options).await,
+        Action::Delete => delete(&cluster, options).await,
+        Action::ResetOffsets => reset::run(&cluster, options).await,
+        Action::DeleteOffsets => delete_offsets(&cluster, options).await,
     }
 }
 
@@ -180,21 +180,21 @@ struct Description {
     coordinator: String,
 }
 
-async fn describe_classic(cluster: &mut Cluster, id: &str) -> Result<Description, Failure> {
+async fn describe_classic(cluster: &Cluster, id: &str) -> Result<Description, Failure> {
     let group = cluster.describe_group(id).await?;
     group.error_code.check(None)?;
     Ok(Description { group, coordinator: describe_coordinator(cluster, id).await? })
 }
 
 /// Returns `host:port  (id)`.
-async fn describe_coordinator(cluster: &mut Cluster, group: &str) -> Result<String, Failure> {
+async fn describe_coordinator(cluster: &Cluster, group: &str) -> Result<String, Failure> {
     let coordinator = cluster.connect_coordinator(group).await?;
     cluster.fetch_metadata(Some(&[])).await?;
     Ok(format!("{}  ({})", coordinator.address(), cluster.broker_id_of(&coordinator)))
 }
 
 async fn list_consumer_groups(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     states: &[String],
     types: &[String],
 ) -> Result<Vec<ListedGroup>, Failure> {
@@ -203,7 +203,7 @@ async fn list_consumer_groups(
     Ok(groups)
 }
 
-async fn list(cluster: &mut Cluster, options: &Options, filters: &Filters) -> Result<(), Failure> {
+async fn list(cluster: &Cluster, options: &Options, filters: &Filters) -> Result<(), Failure> {
     let groups = list_consumer_groups(cluster, &filters.states, &filters.types).await?;
     let types = options.group_type.is_some();
     let states = options.state.is_some();
@@ -219,7 +219,7 @@ async fn list(cluster: &mut Cluster, options: &Options, filters: &Filters) -> Re
 
 /// The groups that are meant, sorted, each once.
 async fn selected_groups(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     options: &Options,
 ) -> Result<BTreeSet<String>, Failure> {
     if options.all_groups {
@@ -229,7 +229,7 @@ async fn selected_groups(
     Ok(options.group.iter().cloned().collect())
 }
 
-async fn describe(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+async fn describe(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     for group in selected_groups(cluster, options).await? {
         if let Some(found) = cluster.describe_incremental(&group).await? {
             let coordinator = describe_coordinator(cluster, &group).await?;
@@ -285,7 +285,7 @@ fn print_state_note(group: &str, state: &str, some: bool) -> bool {
 /// Members with the most partitions first, then the partitions that no member reads. `shares` has the partitions of each
 /// member, with its id, host and client id.
 async fn offset_rows(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     group: &str,
     mut shares: Vec<(Vec<TopicPartition>, [&str; 3])>,
 ) -> Result<Vec<OffsetRow>, Failure> {
@@ -314,7 +314,7 @@ async fn offset_rows(
     Ok(rows)
 }
 
-async fn delete(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+async fn delete(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     let mut deleted = Vec::new();
     let mut failed = Vec::new();
     for group in selected_groups(cluster, options).await? {
@@ -347,7 +347,7 @@ async fn delete(cluster: &mut Cluster, options: &Options) -> Result<(), Failure>
     Ok(())
 }
 
-async fn delete_offsets(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+async fn delete_offsets(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     let group = options.group.first().map(String::as_str).unwrap_or_default();
     let mut results: BTreeMap<TopicPartition, ErrorCode> = BTreeMap::new();
     let mut partitions = BTreeSet::new();

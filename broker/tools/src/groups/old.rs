@@ -98,7 +98,7 @@ impl ZkGroups {
 
         partitions.sort();
         let cluster = Cluster::new(brokers(&self.client).await?, ClientOptions::default());
-        let mut cluster = cluster.with_retry_timeout(ADMIN_TIMEOUT);
+        let cluster = cluster.with_retry_timeout(ADMIN_TIMEOUT);
         let mut in_kafka = BTreeMap::new();
         let mut ends = BTreeMap::new();
         if !partitions.is_empty() {

@@ -14,7 +14,7 @@ use super::plan::{Offsets, format_csv, read_plan};
 use super::time::{duration_ms, parse_date_time};
 use super::{print_error, selected_groups};
 
-pub(super) async fn run(cluster: &mut Cluster, options: &Options) -> Result<(), Failure> {
+pub(super) async fn run(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     let plan = match &options.from_file {
         Some(path) => Some(read_plan(path, &options.group)?),
         None => None,
@@ -87,7 +87,7 @@ fn print_offsets(results: &BTreeMap<String, Offsets>) {
 }
 
 async fn selected_partitions(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     options: &Options,
     group: &str,
 ) -> Result<Vec<TopicPartition>, Failure> {
@@ -99,7 +99,7 @@ async fn selected_partitions(
 
 /// The partitions that the values of `--topic` name.
 pub(super) async fn named_partitions(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     topics: &[String],
 ) -> Result<Vec<TopicPartition>, Failure> {
     let mut partitions = Vec::new();
@@ -119,7 +119,7 @@ pub(super) async fn named_partitions(
 }
 
 async fn plan_offsets(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     options: &Options,
     group: &str,
 ) -> Result<Offsets, Failure> {
@@ -172,7 +172,7 @@ async fn plan_offsets(
 
 /// The offsets of `--to-current`. A partition without a committed offset goes to its end.
 pub(super) async fn current_offsets(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     scope: Vec<TopicPartition>,
     committed: &Offsets,
 ) -> Result<Offsets, Failure> {
@@ -187,7 +187,7 @@ pub(super) async fn current_offsets(
 }
 
 pub(super) async fn offsets_at_time(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     scope: &[TopicPartition],
     time: i64,
 ) -> Result<Offsets, Failure> {
@@ -207,10 +207,7 @@ pub(super) async fn offsets_at_time(
 }
 
 /// Java: `checkOffsetsRange`.
-pub(super) async fn clamp_to_log(
-    cluster: &mut Cluster,
-    wanted: Offsets,
-) -> Result<Offsets, Failure> {
+pub(super) async fn clamp_to_log(cluster: &Cluster, wanted: Offsets) -> Result<Offsets, Failure> {
     let starts = cluster.offsets_at(wanted.keys(), EARLIEST).await?;
     let ends = cluster.offsets_at(wanted.keys(), LATEST).await?;
     let mut offsets = Offsets::new();

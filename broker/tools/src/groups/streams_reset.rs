@@ -111,7 +111,7 @@ async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
     let mut reset = Reset { id, options, cluster, topics: BTreeMap::new() };
     reset.remove_members().await?;
 
-    for topic in fetch_all_topics(&mut reset.cluster).await?.topics {
+    for topic in fetch_all_topics(&reset.cluster).await?.topics {
         let name = topic.name.unwrap_or_default();
         let partitions = topic.partitions.iter().map(|one| (name.clone(), one.partition_index));
         reset.topics.insert(name.to_string(), partitions.collect());
@@ -126,7 +126,7 @@ async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
     let has_all_topics = reset.reset_offsets().await?;
     let internal = reset.internal_topics()?;
     if !options.dry_run && !internal.is_empty() {
-        delete_topics(&mut reset.cluster.clone(), &internal).await?;
+        delete_topics(&reset.cluster.clone(), &internal).await?;
     }
 
     println!("Done.");
@@ -396,7 +396,7 @@ fn is_internal_of(id: &str, topic: &str) -> bool {
         && (is_join || ENDINGS.iter().any(|ending| topic.ends_with(ending)))
 }
 
-async fn delete_topics(cluster: &mut Cluster, topics: &[&str]) -> Result<(), Failure> {
+async fn delete_topics(cluster: &Cluster, topics: &[&str]) -> Result<(), Failure> {
     let request = cluster.deletion_request(topics, DELETION_TIMEOUT_MS).await?;
     let response = cluster.call_controller(&request, |response| {
         let mut results = response.responses.iter();

@@ -77,7 +77,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
 
     let servers = options.bootstrap_server.as_deref();
     let cluster = connect(servers, options.command_config.as_deref()).await?;
-    let live: BTreeSet<i32> = cluster.brokers().iter().map(|b| b.node_id).collect();
+    let live: BTreeSet<i32> = cluster.brokers().into_iter().map(|b| b.node_id).collect();
     let named = parse_broker_ids(options.broker_list.as_deref().unwrap_or_default())?;
     let unknown: Vec<&i32> = named.difference(&live).collect();
     if !unknown.is_empty() {
@@ -104,7 +104,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
 }
 
 async fn describe(
-    mut cluster: Cluster,
+    cluster: Cluster,
     asked: &BTreeSet<i32>,
     topics: &BTreeSet<String>,
 ) -> Result<i32, Failure> {

@@ -14,6 +14,7 @@ use kafka_record_tools::shared::argparse::{self, Arguments, option, switch};
 use kafka_record_tools::shared::controllers::{self, Controllers};
 use kafka_record_tools::shared::listing::print_table;
 use kafka_record_tools::shared::options::{connect, on_standard_error};
+use proto_client::kafka_client::Target;
 use proto_client::kafka_client::admin::WithLogs;
 
 use self::view::Quorum;
@@ -97,10 +98,10 @@ async fn describe(arguments: &Arguments) -> Result<(), Failure> {
 }
 
 async fn describe_through_broker(arguments: &Arguments) -> Result<(), Failure> {
-    let mut cluster =
+    let cluster =
         connect(arguments.value(BOOTSTRAP_SERVER), arguments.value(COMMAND_CONFIG)).await?;
     let metadata = cluster.fetch_metadata(Some(&[])).await?;
-    let broker = cluster.connect_any().await?;
+    let broker = cluster.connect(Target::Any).await?;
     let response = broker.describe_log_dirs(WithLogs::None, Extension::Quorum.to_tags(&[])).await?;
     response.error_code.check(None)?;
 

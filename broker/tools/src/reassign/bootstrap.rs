@@ -19,7 +19,7 @@ use super::plan::{Replicas, plural_suffix};
 use super::{Changes, End, Entity};
 
 /// Milliseconds that a broker may take for a change.
-pub(super) const TIMEOUT_MS: i32 = 60_000;
+pub(super) const TIMEOUT_MS: i32 = 30_000;
 
 /// Gives an error the broker's message without Java's exception, as Apache's tool prints it.
 fn to_failure(error: AdminError) -> Failure {
@@ -31,7 +31,7 @@ fn to_failure(error: AdminError) -> Failure {
 
 /// Sends the reassignments, and returns a line for each refused partition.
 async fn alter(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     partitions: impl Iterator<Item = (&TopicPartition, Option<Vec<i32>>)>,
 ) -> Result<Vec<String>, Failure> {
     let refused = send_reassignments(cluster, partitions).await.map_err(to_failure)?.into_iter();
@@ -42,7 +42,7 @@ async fn alter(
 
 /// Sends the reassignments, and returns the error of each refused partition.
 pub(super) async fn send_reassignments(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     partitions: impl Iterator<Item = (&TopicPartition, Option<Vec<i32>>)>,
 ) -> Result<Vec<(TopicPartition, Refusal)>, AdminError> {
     let mut topics: BTreeMap<&str, Vec<ReassignablePartition>> = BTreeMap::new();
@@ -90,7 +90,7 @@ pub(super) async fn send_reassignments(
 }
 
 pub(super) async fn list_reassignments(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
 ) -> Result<BTreeMap<TopicPartition, Assignment>, AdminError> {
     let request = ListPartitionReassignmentsRequest {
         timeout_ms: TIMEOUT_MS,
@@ -118,7 +118,7 @@ pub(super) async fn list_reassignments(
 }
 
 pub(super) async fn cancel(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<(), End> {
     let refused = alter(cluster, partitions.iter().map(|tp| (tp, None))).await?;

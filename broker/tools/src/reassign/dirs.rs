@@ -12,7 +12,7 @@ use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
 };
-use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::{Cluster, Target};
 
 use super::End;
 use super::plan::{join_commas, plural_suffix};
@@ -79,7 +79,7 @@ impl Place {
 
 /// Where these replicas are.
 async fn locate_replicas(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     dirs: &Dirs,
 ) -> Result<BTreeMap<Replica, Place>, Failure> {
     let mut places: BTreeMap<Replica, Place> = BTreeMap::new();
@@ -104,7 +104,7 @@ async fn locate_replicas(
 }
 
 /// Prints how far each move is; whether none is to be waited for.
-pub(super) async fn verify(cluster: &mut Cluster, dirs: &Dirs) -> Result<bool, Failure> {
+pub(super) async fn verify(cluster: &Cluster, dirs: &Dirs) -> Result<bool, Failure> {
     let places = locate_replicas(cluster, dirs).await?;
     let unknown = Place::default();
     let mut lines = Vec::new();
@@ -122,7 +122,7 @@ pub(super) async fn verify(cluster: &mut Cluster, dirs: &Dirs) -> Result<bool, F
 }
 
 /// Replicas that are on their way, with where they are.
-pub(super) async fn moves_in_progress(cluster: &mut Cluster, dirs: &Dirs) -> Result<Dirs, Failure> {
+pub(super) async fn moves_in_progress(cluster: &Cluster, dirs: &Dirs) -> Result<Dirs, Failure> {
     let places = locate_replicas(cluster, dirs).await?.into_iter();
     let moving =
         places.filter(|(replica, place)| dirs.contains_key(replica) && place.future.is_some());
@@ -131,7 +131,7 @@ pub(super) async fn moves_in_progress(cluster: &mut Cluster, dirs: &Dirs) -> Res
 
 /// Begins all moves. A replica that is only on its way to its broker is asked for again until `timeout` ends.
 pub(super) async fn start_moves(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     mut dirs: Dirs,
     timeout: Duration,
 ) -> Result<(), End> {
@@ -163,7 +163,7 @@ pub(super) async fn start_moves(
 }
 
 /// Returns the replicas that are being moved.
-async fn request_moves(cluster: &mut Cluster, dirs: &Dirs) -> Result<Vec<Replica>, Failure> {
+async fn request_moves(cluster: &Cluster, dirs: &Dirs) -> Result<Vec<Replica>, Failure> {
     let mut begun = Vec::new();
     let brokers: BTreeSet<i32> = dirs.keys().map(|replica| replica.broker).collect();
     for broker in brokers {
@@ -182,7 +182,7 @@ async fn request_moves(cluster: &mut Cluster, dirs: &Dirs) -> Result<Vec<Replica
             dirs: moves.collect(),
             ..AlterReplicaLogDirsRequest::default()
         };
-        let response = cluster.connect_broker(broker).await?.call(&request).await?;
+        let response = cluster.call(Target::Broker(broker), &request).await?;
         for topic in &response.results {
             for done in &topic.partitions {
                 let partition = TopicPartition::new(&topic.topic_name, done.partition_index);

@@ -131,7 +131,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
                 let asked =
                     plan::parse_reassignment(&read(options.reassignment_json_file.as_ref())?)?;
                 let done = verify(&mut cluster, &asked.partitions, "completed").await?;
-                let moved = dirs::verify(&mut cluster, &asked.dirs).await?;
+                let moved = dirs::verify(&cluster, &asked.dirs).await?;
                 clear_throttles(&mut cluster, options, &asked.partitions, done && moved).await
             }
             Action::Generate => generate(&mut cluster, options).await,
@@ -140,7 +140,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
                 if dirs.is_empty() {
                     return Ok(());
                 }
-                dirs::start_moves(&mut cluster, dirs, options.move_start_timeout()).await
+                dirs::start_moves(&cluster, dirs, options.move_start_timeout()).await
             }
         };
     }

@@ -156,8 +156,8 @@ pub(super) async fn run(args: Vec<String>) -> i32 {
 async fn execute(options: &Options) -> Result<i32, Failure> {
     let choice = options.check()?;
     let servers = options.bootstrap_server.as_deref();
-    let mut cluster = connect(servers, options.command_config.as_deref()).await?;
-    let facts = requests::fetch_facts(&mut cluster).await?;
+    let cluster = connect(servers, options.command_config.as_deref()).await?;
+    let facts = requests::fetch_facts(&cluster).await?;
 
     let selection = Selection { topic: options.topic.clone(), partition: options.partition };
     let is_known =
@@ -181,7 +181,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             deleted::select(&facts, topic, options.topic_id.as_deref()).map_err(refuse)?
         {
             let plan = deletion.plan_restore(&facts, options.partial).map_err(refuse)?;
-            return undelete::run(&mut cluster, &facts, deletion, plan, options).await;
+            return undelete::run(&cluster, &facts, deletion, plan, options).await;
         }
     }
 
@@ -217,7 +217,7 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
             if has_obstacles { "" } else { ": there is nothing to do" }
         );
     } else if options.execute {
-        requests::execute(&mut cluster, &plan).await?;
+        requests::execute(&cluster, &plan).await?;
         if let Some(mut damage) = lost_ranges {
             if !damage.give_up().await || damage.print_damage() {
                 return Ok(1);
@@ -309,7 +309,7 @@ fn print_lines(lines: &[String]) {
 
 /// Lets those of these partitions start empty whose brokers all run without the log. Returns them.
 pub(crate) async fn start_empty_if_all_are_lost(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     partitions: &[TopicPartition],
 ) -> Result<BTreeSet<TopicPartition>, Failure> {
     let facts = requests::fetch_facts(cluster).await?;

@@ -8,7 +8,7 @@ use broker_common::recover_orders::{self, BrokerReport, Order, PartitionName, Re
 use kafka_record_tools::errors::Failure;
 use proto::kafka::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
 use proto_client::kafka_client::admin::WithLogs;
-use proto_client::kafka_client::{CallError, Cluster};
+use proto_client::kafka_client::{CallError, Cluster, Target};
 use tokio::time::{sleep, timeout};
 
 use super::facts::Facts;
@@ -21,12 +21,12 @@ const MAX_ORDERS_PER_REQUEST: usize = 50;
 const LEADER_WAIT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) async fn fetch_facts(cluster: &mut Cluster) -> Result<Facts, Failure> {
+pub(super) async fn fetch_facts(cluster: &Cluster) -> Result<Facts, Failure> {
     let metadata = cluster.fetch_metadata(None).await?;
     let mut reports = BTreeMap::new();
     for id in metadata.brokers.iter().map(|broker| broker.node_id) {
         let asked = async {
-            let broker = cluster.connect_broker(id).await?;
+            let broker = cluster.connect(Target::Broker(id)).await?;
             broker.describe_log_dirs(WithLogs::None, Extension::RecoveryReport.to_tags(&[])).await
         };
         let answer: Result<_, CallError> = asked.await;
@@ -51,13 +51,16 @@ pub(super) async fn fetch_facts(cluster: &mut Cluster) -> Result<Facts, Failure>
 }
 
 pub(super) async fn send_orders(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     broker: i32,
     orders: &[&Order],
 ) -> Result<(), Failure> {
     let unknown_tags = recover_orders::to_tags(Extension::RecoveryOrders, &orders);
     let request = AlterReplicaLogDirsRequest { unknown_tags, ..Default::default() };
-    let response = cluster.connect_broker(broker).await?.call(&request).await?;
+
+    // An order was checked against facts that a lost connection may outdate, so it is not repeated.
+    let connection = cluster.connect(Target::Broker(broker)).await?.with_extra_timeout(LEADER_WAIT);
+    let response = connection.call(&request).await?;
 
     // The response has no field for an error, so a refusal is an empty one.
     let receipt: Option<Receipt> =
@@ -76,7 +79,7 @@ pub(super) async fn send_orders(
 }
 
 /// Carries out a plan, and returns when its partitions have their new leaders.
-pub(super) async fn execute(cluster: &mut Cluster, plan: &Plan) -> Result<(), Failure> {
+pub(super) async fn execute(cluster: &Cluster, plan: &Plan) -> Result<(), Failure> {
     let mut batches: BTreeMap<_, Vec<&Order>> = BTreeMap::new();
     let mut elected = BTreeMap::new();
     for step in &plan.steps {
@@ -100,7 +103,7 @@ pub(super) async fn execute(cluster: &mut Cluster, plan: &Plan) -> Result<(), Fa
 
 /// Waits until each partition has a leader in a later epoch than the given one.
 async fn await_leaders(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     elected: &BTreeMap<&PartitionName, i32>,
 ) -> Result<(), Failure> {
     loop {

@@ -8,7 +8,7 @@ use proto::kafka::messages::describe_transactions::{
     DescribeTransactionsRequest, TransactionState,
 };
 use proto::kafka::messages::list_transactions::ListTransactionsRequest;
-use proto_client::kafka_client::Cluster;
+use proto_client::kafka_client::{Cluster, Target};
 
 use super::deleted::Deletion;
 use super::facts::Facts;
@@ -20,7 +20,7 @@ const MAX_OFFSETS_PER_ORDER: usize = 25;
 
 /// Prints a plan of [`Deletion::plan_restore`], and carries it out with `--execute`. Returns the exit code.
 pub(super) async fn run(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     facts: &Facts,
     deletion: &Deletion,
     mut plan: Plan,
@@ -78,7 +78,7 @@ pub(super) async fn run(
 
 /// Returns false if the group has no coordinator that takes orders.
 async fn restore_group(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     facts: &Facts,
     deletion: &Deletion,
     group: &str,
@@ -106,7 +106,7 @@ async fn restore_group(
 
 /// Asks for the transactions that began before the deletion. Returns `None` unless all coordinators answer.
 async fn fetch_outcomes(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     facts: &Facts,
     deletion: &Deletion,
 ) -> Option<TxnOutcomes> {
@@ -141,10 +141,10 @@ async fn fetch_outcomes(
 }
 
 async fn fetch_transactions(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     broker: i32,
 ) -> Result<Vec<TransactionState>, Failure> {
-    let connection = cluster.connect_broker(broker).await?;
+    let connection = cluster.connect(Target::Broker(broker)).await?;
     let listed = connection.call(&ListTransactionsRequest::default()).await?;
     listed.error_code.check(None)?;
 

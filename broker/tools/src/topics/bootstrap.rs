@@ -19,7 +19,7 @@ use proto::kafka::messages::list_partition_reassignments::{
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto::kafka::{ErrorCode, Str, Uuid};
 use proto_client::kafka_client::admin::{Keys, Resource};
-use proto_client::kafka_client::{CallError, Cluster};
+use proto_client::kafka_client::{CallError, Cluster, Target};
 
 use super::options::Options;
 use super::view::{PartitionView, Style, TopicView};
@@ -30,7 +30,7 @@ use crate::reassign::planner::Goal;
 /// Source of a value that was never set (Java: `ConfigSource.DEFAULT_CONFIG`).
 const DEFAULT_CONFIG: i8 = 5;
 /// Milliseconds that a broker may take for a change.
-const TIMEOUT_MS: i32 = 60_000;
+const TIMEOUT_MS: i32 = 30_000;
 
 pub(super) struct Bootstrap {
     cluster: Cluster,
@@ -46,7 +46,7 @@ impl Bootstrap {
         &mut self,
         options: &Options,
     ) -> Result<Vec<String>, Failure> {
-        let all = fetch_all_topics(&mut self.cluster).await?;
+        let all = fetch_all_topics(&self.cluster).await?;
         let names = all.topics.into_iter().filter_map(|t| t.name).map(|n| n.to_string());
         select_topics(options, names.collect())
     }
@@ -64,6 +64,8 @@ impl Bootstrap {
         }
 
         let wanted = new_topic(name.clone(), options)?;
+        let running = self.cluster.brokers().into_iter().map(|broker| broker.node_id);
+        options.warn_of_absent_brokers(&running.collect())?;
         let topic = self.cluster.create_topic(wanted, TIMEOUT_MS, false).await?;
         match topic.error_code {
             ErrorCode::NONE => println!("Created topic {name}."),
@@ -177,7 +179,10 @@ impl Bootstrap {
         }
 
         let request = self.cluster.deletion_request(&names, TIMEOUT_MS).await?;
-        let response = self.cluster.connect_controller().await?.call(&request).await?;
+        let response = self.cluster.call_controller(&request, |r| {
+            r.responses.iter().any(|t| t.error_code == ErrorCode::NOT_CONTROLLER)
+        });
+        let response = response.await?;
         let done = response.responses.iter().filter(|topic| topic.error_code == ErrorCode::NONE);
         for remark in done.filter_map(|topic| topic.error_message.as_ref()) {
             println!("{remark}");
@@ -213,7 +218,7 @@ impl Bootstrap {
         }
 
         let topics = self.fetch_metadata(&names).await?;
-        let live: Vec<i32> = self.cluster.brokers().iter().map(|b| b.node_id).collect();
+        let live: Vec<i32> = self.cluster.brokers().into_iter().map(|b| b.node_id).collect();
         let configs = self.fetch_configs(&names).await?;
         let reassignments = self.fetch_reassignments(&topics).await?;
         for topic in &topics {
@@ -251,7 +256,7 @@ impl Bootstrap {
             ..CreateTopicsRequest::default()
         };
 
-        let response = self.cluster.connect_controller().await?.call(&request).await?;
+        let response = self.cluster.call(Target::Controller, &request).await?;
         let topic = response.topics.into_iter().next();
         let topic = topic.filter(|t| t.error_code == ErrorCode::TOPIC_ALREADY_EXISTS);
         let message = topic.and_then(|topic| topic.error_message);
@@ -301,7 +306,7 @@ impl Bootstrap {
             topics: Some(topics.iter().map(one).collect()),
             ..ListPartitionReassignmentsRequest::default()
         };
-        let response = match self.cluster.connect_controller().await?.call(&request).await {
+        let response = match self.cluster.call(Target::Controller, &request).await {
             Ok(response) => response,
             Err(CallError::Unsupported { .. }) => return Ok(Reassignments::new()),
             Err(error) => return Err(error.into()),

@@ -1,5 +1,7 @@
 //! The flags of `kafka-topics`, and which of them go together.
 
+use std::collections::BTreeSet;
+
 use broker_common::flags::{Table, flag, options, takes_value};
 use kafka_record_tools::errors::Failure;
 use kafka_record_tools::shared::options::{
@@ -249,6 +251,18 @@ impl Options {
             partitions.push(brokers);
         }
         Ok(Some(partitions))
+    }
+
+    /// Apache's broker creates a topic on brokers that it does not know, so a typing mistake is only named.
+    pub(super) fn warn_of_absent_brokers(&self, running: &BTreeSet<i32>) -> Result<(), Failure> {
+        let named: BTreeSet<i32> = self.assignment()?.into_iter().flatten().flatten().collect();
+        for id in named.difference(running) {
+            tracing::warn!(
+                "--replica-assignment names broker {id}, which does not exist or is not running. Its replicas stay offline \
+                 until it starts."
+            );
+        }
+        Ok(())
     }
 }
 

@@ -116,7 +116,11 @@ impl ZooKeeper {
         let topic = options.topic.as_deref().unwrap_or_default();
         let configs: BTreeMap<String, String> = options.configs()?.into_iter().collect();
         let partitions = match options.assignment()? {
-            Some(all) => (0..).zip(all).collect(),
+            Some(all) => {
+                let running = self.brokers().await?.into_iter().map(|(id, _)| id);
+                options.warn_of_absent_brokers(&running.collect())?;
+                (0..).zip(all).collect()
+            }
             None => {
                 let count = |n: Option<i32>| usize::try_from(n.unwrap_or(0)).unwrap_or(0);
                 let partitions = count(options.partitions);

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use proto::buf::ReadError;
-use proto::kafka::encode::EncodeError;
 use proto::kafka::frame;
 use proto::kafka::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
@@ -28,6 +27,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
+pub use super::call_error::CallError;
 use super::hold::ThrottleDelay;
 use super::identity::{Refusals, broker_id_from_tags, broker_id_to_tags};
 use super::login::{Security, Session};
@@ -37,6 +37,8 @@ use crate::wrong_port::is_zookeeper;
 /// Time without an acknowledgement after which a machine that a user waits for counts as gone. The machine of a slow broker
 /// still acknowledges.
 const GONE_AFTER: Duration = Duration::from_secs(5);
+
+pub(super) const MAX_QUEUED_CALLS: usize = 64;
 
 /// Options of a connection.
 #[derive(Debug, Clone)]
@@ -56,6 +58,8 @@ pub struct Options {
     pub security: Security,
     /// The id that a broker expects of another one. The other one is then asked for its id.
     pub expected_broker: Option<i32>,
+    /// The one address of the name to connect to. Without it, all are tried in their order.
+    pub address: Option<SocketAddr>,
 }
 
 impl Default for Options {
@@ -69,79 +73,8 @@ impl Default for Options {
             max_frame: 200 << 20,
             security: Security::default(),
             expected_broker: None,
+            address: None,
         }
-    }
-}
-
-/// Why a call brought no answer.
-#[derive(Debug, thiserror::Error)]
-pub enum CallError {
-    #[error("cannot connect to {address}: {error}")]
-    Connect { address: String, error: io::Error },
-    #[error(
-        "broker {broker} tells its clients to connect to {address} (advertised.listeners), but that fails: {error}: \
-         is it an address that is known and can be reached from here?"
-    )]
-    Advertised { broker: i32, address: String, error: io::Error },
-    #[error(
-        "broker {broker} is probably not running: {address} refuses connections (if it runs, its advertised.listeners \
-         name another port than it listens at)"
-    )]
-    Down { broker: i32, address: String },
-    /// the words that Java's admin client has for it come first
-    #[error(
-        "Timed out waiting for a node assignment: no broker answered within {} ms{}",
-        .after.as_millis(),
-        .last.as_ref().map_or_else(String::new, |last| format!(": {last}"))
-    )]
-    NoBroker { after: Duration, last: Option<Box<CallError>> },
-    /// in the words of Java's clients, with the names
-    #[error("No resolvable bootstrap urls given in bootstrap.servers: {0}")]
-    Unresolvable(String),
-    #[error(
-        "{0} is a ZooKeeper server, not a Kafka broker: brokers listen at port 9092 unless told otherwise"
-    )]
-    ZooKeeper(String),
-    #[error("there is no broker {broker}: those that run are {running}")]
-    NoSuchBroker { broker: i32, running: String },
-    #[error(
-        "{0} does not know the brokers and topics of its cluster yet: it waits for a controller"
-    )]
-    UnknownCluster(String),
-    #[error("{address} leads to broker {found} at the moment")]
-    OtherBroker { address: String, found: i32 },
-    #[error("the connection to {0} is closed")]
-    Closed(String),
-    #[error("{address} did not answer {api:?} within {} ms", .after.as_millis())]
-    Timeout { address: String, api: ApiKey, after: Duration },
-    #[error("{address} does not speak a version of {api:?} that we do")]
-    Unsupported { address: String, api: ApiKey },
-    #[error("{api:?}: {error}")]
-    Encode { api: ApiKey, error: EncodeError },
-    #[error("the answer of {address} to {api:?} can't be read: {error}")]
-    Read { address: String, api: ApiKey, error: ReadError },
-}
-
-impl CallError {
-    /// Whether trying again is of no use: what is wrong is the address, a certificate or a user.
-    pub fn is_final(&self) -> bool {
-        match self {
-            Self::ZooKeeper(_) | Self::Unresolvable(_) => true,
-            // of a TLS handshake or a login: a certificate or a user that one side refuses, or a port without them
-            Self::Connect { error, .. } => error.kind() == io::ErrorKind::InvalidData,
-            _ => false,
-        }
-    }
-
-    /// Whether the same call may succeed later.
-    pub fn is_retriable(&self) -> bool {
-        !self.is_final() && !matches!(self, Self::Unsupported { .. })
-    }
-
-    /// Whether the machine answers, but no process listens on the port.
-    pub fn is_refused(&self) -> bool {
-        let refused = io::ErrorKind::ConnectionRefused;
-        matches!(self, Self::Connect { error, .. } if error.kind() == refused)
     }
 }
 
@@ -156,7 +89,7 @@ struct Call {
     /// `None` for a request that has no answer (produce with acks=0)
     answer: Option<oneshot::Sender<Bytes>>,
     /// notifies the caller when the request is written
-    written: Option<oneshot::Sender<()>>,
+    written: Option<oneshot::Sender<Bytes>>,
 }
 
 /// A handle; clones share the connection, which closes when the last one goes.
@@ -231,7 +164,10 @@ impl Connection {
     async fn open(host: &str, port: u16, options: Options) -> Result<Self, CallError> {
         let address: Arc<str> = format!("{host}:{port}").into();
         let failed = |error| CallError::Connect { address: address.to_string(), error };
-        let addresses = resolver::look_up(host, port).await.map_err(failed)?;
+        let addresses = match options.address {
+            Some(address) => vec![address],
+            None => resolver::look_up(host, port).await.map_err(failed)?,
+        };
         let for_user = options.reporter.has_user().then_some(GONE_AFTER);
         let silence = options.silence.or(for_user);
         let connecting = async {
@@ -255,7 +191,7 @@ impl Connection {
             session = login.map_err(late)?.map_err(failed)?;
         }
 
-        let (calls, inbox) = mpsc::channel(64);
+        let (calls, inbox) = mpsc::channel(MAX_QUEUED_CALLS);
         let end = ConnectionEnd::default();
         let max_frame = options.max_frame;
         let task = match stream {
@@ -410,7 +346,16 @@ impl Connection {
         let request = self.encode(version, request)?;
         let id = request.correlation_id;
         let frame = self.exchange(request).await?;
-        let (got, summary, body) = frame::read_summarized_response::<R>(&frame, version)
+        self.decode::<R>(version, id, &frame)
+    }
+
+    fn decode<R: Request>(
+        &self,
+        version: i16,
+        id: i32,
+        frame: &Bytes,
+    ) -> Result<R::Response, CallError> {
+        let (got, summary, body) = frame::read_summarized_response::<R>(frame, version)
             .map_err(|error| self.decode_error(R::KEY, error))?;
         self.apply_throttle(summary.throttled);
         if self.broker_id != self.options.expected_broker {
@@ -422,14 +367,31 @@ impl Connection {
         Ok(body)
     }
 
-    /// Sends a request that has no answer, and waits until the system has it: what ends then loses nothing.
-    pub async fn send<R: Request>(&self, version: i16, request: &R) -> Result<(), CallError> {
-        let request = self.encode(version, request)?;
-        self.hold.wait_until_over().await;
-        let (written, receiver) = oneshot::channel();
-        let call = Call { request, answer: None, written: Some(written) };
-        self.calls.send(call).await.map_err(|_| self.closed_error())?;
-        receiver.await.map_err(|_| self.closed_error())
+    /// Queues a request at once, so that requests keep the order of these calls. Its timeout begins when the future is polled.
+    /// A request without an answer ends when the system has it.
+    pub(super) fn begin_call<R: Request>(
+        self,
+        version: i16,
+        request: &R,
+        has_answer: bool,
+    ) -> impl Future<Output = Result<Option<R::Response>, CallError>> + use<R> {
+        let (sender, receiver) = oneshot::channel();
+        let (answer, written) =
+            if has_answer { (Some(sender), None) } else { (None, Some(sender)) };
+        let queued = self.encode(version, request).and_then(|request| {
+            let id = request.correlation_id;
+            self.calls
+                .try_send(Call { request, answer, written })
+                .map_err(|_| self.closed_error())?;
+            Ok(id)
+        });
+
+        async move {
+            let id = queued?;
+            let work = async { receiver.await.map_err(|_| self.closed_error()) };
+            let frame = self.wait_for_frame(R::KEY, work).await?;
+            has_answer.then(|| self.decode::<R>(version, id, &frame)).transpose()
+        }
     }
 
     /// Returns the frame of the answer. It takes bytes, so that it is compiled once and not for each type of request.
@@ -443,6 +405,14 @@ impl Connection {
         };
 
         self.hold.wait_until_over().await;
+        self.wait_for_frame(api, work).await
+    }
+
+    async fn wait_for_frame(
+        &self,
+        api: ApiKey,
+        work: impl Future<Output = Result<Bytes, CallError>>,
+    ) -> Result<Bytes, CallError> {
         let after = self.options.request_timeout;
         let limited = async {
             match self.hold.run_with_timeout(after, work).await {
@@ -458,7 +428,9 @@ impl Connection {
 
         match api {
             // how long these take is the caller's wish, or that of others
-            ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup => limited.await,
+            ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup => {
+                limited.await
+            }
             _ => {
                 let address = &self.address;
                 let ms = after.as_millis();
@@ -590,7 +562,7 @@ async fn write_calls(
 
         writer.flush().await?;
         if let Some(written) = call.written {
-            let _ = written.send(());
+            let _ = written.send(Bytes::new());
         }
     }
 

@@ -1,20 +1,22 @@
 //! Fetches records of given partitions from their leaders, all leaders at once, one request each
 //! (Java: `Fetcher`, `CompletedFetch`). Knows nothing of groups; resets no offset by itself.
-#![allow(clippy::disallowed_methods, reason = "a driver: looks for leaders by the clock")]
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use proto::kafka::messages::fetch::{
+    FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
+};
 use proto::kafka::{ErrorCode, Str};
 use proto::records::{Batch, Batches, Bookmark, ControlType, Record, TimestampType};
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Leader, Leaders, is_passing};
 use super::connection::{CallError, Connection};
-use super::offsets::{TopicPartition, group_by_topic};
+use super::offsets::{ByPartition, TopicPartition, ask_for_offsets};
 
 /// Limits of a fetch, named as in Java's `ConsumerConfig`.
 #[derive(Debug, Clone, Copy)]
@@ -26,6 +28,13 @@ pub struct FetchOptions {
     /// skip what transactions have not committed
     pub read_committed: bool,
     pub check_crcs: bool,
+    pub metadata_max_age: Duration,
+}
+
+impl FetchOptions {
+    pub(super) fn max_wait(&self) -> Duration {
+        Duration::from_millis(u64::try_from(self.max_wait_ms).unwrap_or(0))
+    }
 }
 
 impl Default for FetchOptions {
@@ -37,12 +46,15 @@ impl Default for FetchOptions {
             max_partition_bytes: 1 << 20,
             read_committed: false,
             check_crcs: true,
+            metadata_max_age: Duration::from_secs(300),
         }
     }
 }
 
-/// Minimum interval between lookups of leaders (Java: `retry.backoff.ms`).
-pub const LEADER_LOOKUP_BACKOFF: Duration = Duration::from_millis(100);
+/// The longest wait of [`Fetcher::advance`], after which it notices a silent leader.
+pub(super) const TICK: Duration = Duration::from_secs(1);
+/// A new topic has its leaders sooner.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The most that one batch may grow to when it is decompressed.
 pub(super) const MAX_BATCH: usize = 1 << 30;
@@ -92,56 +104,62 @@ struct Fetched {
     scratch: Vec<u8>,
 }
 
-/// Answer of a leader, with its connection.
-type Answered = Result<(Connection, FetchResponse), CallError>;
-/// The leader, and what was asked of it from which offset on.
-type Answer = (i32, BTreeMap<TopicPartition, i64>, Answered);
+/// A partition in a request.
+#[derive(Debug)]
+struct Asked {
+    partition: TopicPartition,
+    /// its position, or the time whose offset is wanted
+    at: i64,
+    leader_epoch: i32,
+}
+
+#[derive(Debug)]
+enum Answer {
+    Records(FetchResponse),
+    Offsets(ByPartition),
+}
+
+/// The end of one wait of a fetcher.
+#[derive(Debug)]
+pub enum Progress {
+    /// Records may have arrived.
+    Answer(Vec<PartitionFailure>),
+    Metadata,
+    None,
+}
 
 #[derive(Debug)]
 pub struct Fetcher {
     cluster: Cluster,
+    pub(super) leaders: Leaders,
     options: FetchOptions,
     /// the next offset to hand out
     positions: BTreeMap<TopicPartition, i64>,
-    leaders: BTreeMap<TopicPartition, i32>,
-    busy: BTreeSet<i32>,
-    running: JoinSet<Answer>,
+    /// partitions that wait for their leader's answer where to begin, and the time that is asked for
+    unplaced: BTreeMap<TopicPartition, i64>,
+    /// when each partition has last got records
+    served: BTreeMap<TopicPartition, Instant>,
+    /// leaders with a request in flight, and when its answer is due
+    busy: BTreeMap<i32, Instant>,
+    running: JoinSet<(i32, Vec<Asked>, Result<Answer, CallError>)>,
     buffered: VecDeque<Fetched>,
-    /// why a leader could not be asked
-    unreachable: Option<CallError>,
-    next_search: Instant,
-    /// the number of partitions of each topic in the last lookup of leaders
-    partition_counts: BTreeMap<Str, usize>,
+    leaderless_since: Option<Instant>,
 }
 
 impl Fetcher {
     pub fn new(cluster: Cluster, options: FetchOptions) -> Self {
         Self {
+            leaders: Leaders::new(cluster.clone(), Some(Vec::new()), options.metadata_max_age),
             cluster,
             options,
             positions: BTreeMap::new(),
-            leaders: BTreeMap::new(),
-            busy: BTreeSet::new(),
+            unplaced: BTreeMap::new(),
+            served: BTreeMap::new(),
+            busy: BTreeMap::new(),
             running: JoinSet::new(),
             buffered: VecDeque::new(),
-            unreachable: None,
-            next_search: Instant::now(),
-            partition_counts: BTreeMap::new(),
+            leaderless_since: None,
         }
-    }
-
-    /// Why a leader could not be asked since this was last looked at.
-    pub fn take_unreachable(&mut self) -> Option<CallError> {
-        self.unreachable.take()
-    }
-
-    /// Returns the sizes of the topics whose leaders were looked up since the last call. A deleted topic has no partitions.
-    pub(super) fn take_partition_counts(&mut self) -> BTreeMap<Str, usize> {
-        std::mem::take(&mut self.partition_counts)
-    }
-
-    pub fn cluster(&mut self) -> &mut Cluster {
-        &mut self.cluster
     }
 
     pub fn positions(&self) -> &BTreeMap<TopicPartition, i64> {
@@ -153,177 +171,181 @@ impl Fetcher {
         self.running = JoinSet::new();
         self.busy.clear();
         self.buffered.clear();
-        self.positions = positions;
+        self.served.clear();
+        self.unplaced.clear();
+        self.positions.clear();
+        for (partition, offset) in positions {
+            self.seek(partition, offset);
+        }
     }
 
+    /// Sets a partition's position. For `EARLIEST` or `LATEST` it has none until its leader has answered.
     pub fn seek(&mut self, partition: TopicPartition, offset: i64) {
+        self.leaders.add_topic(&partition.0);
         self.buffered.retain(|f| f.partition != partition);
-        self.positions.insert(partition, offset);
-    }
-
-    /// Stops fetching this partition until the next seek.
-    pub fn unassign(&mut self, partition: &TopicPartition) {
-        self.buffered.retain(|f| f.partition != *partition);
-        self.positions.remove(partition);
+        if offset < 0 {
+            self.positions.remove(&partition);
+            self.unplaced.insert(partition, offset);
+        } else {
+            self.unplaced.remove(&partition);
+            self.positions.insert(partition, offset);
+        }
     }
 
     pub fn has_records(&self) -> bool {
         !self.buffered.is_empty()
     }
 
-    /// Sends a request to each leader that has none in flight, and looks up unknown leaders. Returns whether a partition
-    /// still has no leader. If so, the caller retries after [`LEADER_LOOKUP_BACKOFF`].
-    pub async fn start(&mut self) -> Result<bool, CallError> {
-        if !self.send_fetches() {
-            return Ok(false);
+    /// Sends the requests that are due, and waits for one event. The future may be dropped.
+    pub async fn advance(&mut self) -> Progress {
+        self.send_requests();
+        tokio::select! {
+            Some(Ok((leader, asked, answer))) = self.running.join_next() => {
+                Progress::Answer(self.on_answer(leader, asked, answer))
+            }
+            has_answer = self.leaders.update() => if has_answer { Progress::Metadata } else { Progress::None },
+            () = sleep(TICK) => Progress::None,
         }
-        if Instant::now() < self.next_search {
-            return Ok(true);
-        }
-        let found = self.find_leaders().await;
-        self.next_search = Instant::now() + LEADER_LOOKUP_BACKOFF;
-        found?;
-        Ok(self.send_fetches())
     }
 
-    /// A leader that cannot be reached holds up no other.
-    fn send_fetches(&mut self) -> bool {
-        let waiting: BTreeSet<&TopicPartition> =
-            self.buffered.iter().map(|f| &f.partition).collect();
-        let mut by_leader: BTreeMap<i32, Vec<(TopicPartition, i64)>> = BTreeMap::new();
-        let mut leaderless = false;
-        for (partition, position) in &self.positions {
-            match self.leaders.get(partition) {
-                None => leaderless = true,
-                Some(leader) if self.busy.contains(leader) || waiting.contains(partition) => {}
-                Some(leader) => {
-                    let asked = by_leader.entry(*leader).or_default();
-                    asked.push((partition.clone(), *position));
+    /// Sends a request to each leader that has none in flight.
+    pub fn send_requests(&mut self) {
+        let waiting: BTreeSet<_> = self.buffered.iter().map(|f| &f.partition).collect();
+        let mut by_leader: BTreeMap<i32, Vec<Asked>> = BTreeMap::new();
+        let mut leaderless = Vec::new();
+        for (partition, &at) in self.unplaced.iter().chain(&self.positions) {
+            let (topic, index) = partition;
+            let Some(Leader { id, epoch: leader_epoch }) = self.leaders.find(topic, *index) else {
+                if self.leaders.entry(topic, *index).is_some_and(|leader| leader.id < 0) {
+                    leaderless.push(format!("{topic}-{index}"));
                 }
+                continue;
+            };
+
+            if let Some(due) = self.busy.get(&id) {
+                self.leaders.await_answer(*due);
+            } else if !waiting.contains(partition) {
+                let partition = partition.clone();
+                by_leader.entry(id).or_default().push(Asked { partition, at, leader_epoch });
             }
         }
 
+        self.report_leaderless(&leaderless);
         for (leader, asked) in by_leader {
-            let partitions = asked.iter().cloned().collect();
-            let options = self.options;
-            let reached = self.cluster.start_connect(leader);
-            self.busy.insert(leader);
-            self.running.spawn(async move {
-                let answered = async {
-                    let connection = reached.await?;
-                    let response = fetch(&connection, asked, options).await?;
-                    Ok((connection, response))
-                };
-                (leader, partitions, answered.await)
-            });
+            self.send_request(leader, asked);
         }
-        leaderless
     }
 
-    /// Looks the leaders up again.
-    async fn find_leaders(&mut self) -> Result<(), CallError> {
-        let mut names: Vec<&str> = self.positions.keys().map(|(t, _)| t.as_str()).collect();
-        names.dedup();
-        let metadata = self.cluster.fetch_metadata(Some(&names)).await?;
-        for topic in metadata.topics {
-            let Some(name) = topic.name else { continue };
-            self.partition_counts.insert(name.clone(), topic.partitions.len());
-            for partition in topic.partitions {
-                let id = (name.clone(), partition.partition_index);
-                if partition.leader_id >= 0 {
-                    self.leaders.insert(id, partition.leader_id);
-                } else {
-                    self.leaders.remove(&id);
+    fn report_leaderless(&mut self, names: &[String]) {
+        let since = self.leaderless_since.unwrap_or_else(Instant::now);
+        self.leaderless_since = (!names.is_empty()).then_some(since);
+        if !names.is_empty() && since.elapsed() >= LEADER_TIMEOUT {
+            let names = names.join(", ");
+            self.cluster
+                .warn(format!("{names} cannot be read while the broker that leads them is away"));
+        }
+    }
+
+    fn send_request(&mut self, leader: i32, mut asked: Vec<Asked>) {
+        let needs_offsets = asked.iter().any(|one| one.at < 0);
+        if needs_offsets {
+            asked.retain(|one| one.at < 0);
+        }
+        // Only the first partition with records may exceed the limits of a fetch, so each one gets that place in turn.
+        asked.sort_by_cached_key(|one| self.served.get(&one.partition).copied());
+
+        let cluster = self.cluster.clone();
+        let options = self.options;
+        self.busy.insert(leader, Instant::now() + options.max_wait());
+        self.running.spawn(async move {
+            let answer = async {
+                let connection = cluster.open_broker(leader).await?;
+                if !needs_offsets {
+                    return fetch(&connection, &asked, options).await.map(Answer::Records);
                 }
-            }
-        }
-        Ok(())
+                let times = asked.iter().map(|one| (one.partition.clone(), one.at)).collect();
+                let isolation = i8::from(options.read_committed);
+                ask_for_offsets(&connection, times, isolation).await.map(Answer::Offsets)
+            };
+            let answer = answer.await;
+            (leader, asked, answer)
+        });
     }
 
-    /// Waits for one answer and takes its records in; forever when nothing is under way. May be
-    /// dropped while it waits.
-    pub async fn receive(&mut self) -> Vec<PartitionFailure> {
-        let Some(done) = self.running.join_next().await else {
-            return std::future::pending().await;
-        };
-
-        let Ok((leader, partitions, answer)) = done else {
-            // A task that panicked: its leader is asked again.
-            self.busy.clear();
-            return Vec::new();
-        };
-
-        self.busy.remove(&leader);
-        match answer {
-            Ok((connection, response)) => {
-                self.cluster.cache_connection(leader, &connection);
-                if response.error_code.is_none() {
-                    return self.buffer_response(&partitions, response);
-                }
-            }
-            Err(error) => self.unreachable = Some(error),
-        }
-
-        for partition in partitions.keys() {
-            self.leaders.remove(partition);
-        }
-        Vec::new()
-    }
-
-    fn buffer_response(
+    fn on_answer(
         &mut self,
-        asked: &BTreeMap<TopicPartition, i64>,
-        response: FetchResponse,
+        leader: i32,
+        asked: Vec<Asked>,
+        answer: Result<Answer, CallError>,
     ) -> Vec<PartitionFailure> {
+        self.busy.remove(&leader);
+        let mut offsets = ByPartition::new();
+        let mut records = BTreeMap::new();
+        match answer {
+            Ok(Answer::Offsets(found)) => offsets = found,
+            Ok(Answer::Records(response)) => {
+                for topic in response.responses {
+                    for data in topic.partitions {
+                        records.insert((topic.topic.clone(), data.partition_index), data);
+                    }
+                }
+                // A broker answers without partitions to apply a quota.
+                if records.is_empty() && response.error_code.is_none() {
+                    return Vec::new();
+                }
+            }
+            Err(error) => self.cluster.warn(error),
+        }
+
+        // A partition whose leader has changed may have been asked for at both.
+        let answered: BTreeSet<_> = self.buffered.iter().map(|f| f.partition.clone()).collect();
         let mut failures = Vec::new();
-        // a partition whose leader has changed may have been asked for at both
-        let answered = self.buffered.iter().map(|f| f.partition.clone());
-        let answered: BTreeSet<TopicPartition> = answered.collect();
-        for topic in response.responses {
-            for data in topic.partitions {
-                let partition = (topic.topic.clone(), data.partition_index);
-                let Some(position) = self.positions.get(&partition).copied() else {
-                    continue;
-                };
-                if asked.get(&partition) != Some(&position) || answered.contains(&partition) {
-                    continue;
-                }
+        for Asked { partition, at, .. } in asked {
+            let wanted = self.positions.get(&partition).or(self.unplaced.get(&partition));
+            let present = self.leaders.entry(&partition.0, partition.1).map(|leader| leader.id);
+            if wanted != Some(&at) || present != Some(leader) || answered.contains(&partition) {
+                continue;
+            }
 
-                match data.error_code {
-                    ErrorCode::NONE => {}
-                    ErrorCode::OFFSET_OUT_OF_RANGE => {
-                        failures.push(PartitionFailure::OutOfRange(partition, position));
-                        continue;
-                    }
-                    // As Java's: this one passes, and records that are damaged do not.
-                    ErrorCode::UNKNOWN_SERVER_ERROR => {
-                        let (topic, index) = &partition;
-                        tracing::warn!("Unknown server error while fetching {topic}-{index}");
-                        self.leaders.remove(&partition);
-                        continue;
-                    }
-                    error if error.is_retriable() && error != ErrorCode::CORRUPT_MESSAGE => {
-                        self.leaders.remove(&partition);
-                        continue;
-                    }
-                    error => {
-                        failures.push(PartitionFailure::Refused(partition, error));
-                        continue;
-                    }
+            let taken = match (records.remove(&partition), offsets.remove(&partition)) {
+                (Some(data), _) => self.buffer(&partition, data),
+                (_, Some(offset)) => {
+                    offset.map(|offset| self.seek(partition.clone(), offset.max(0)))
                 }
-
-                let aborted = data.aborted_transactions.unwrap_or_default();
-                if let Some(records) = data.records.bytes().filter(|b| !b.is_empty()) {
-                    self.buffered.push_back(Fetched {
-                        partition,
-                        records: records.clone(),
-                        aborted: aborted.iter().map(|a| (a.first_offset, a.producer_id)).collect(),
-                        ..Fetched::default()
-                    });
+                (None, None) => Err(ErrorCode::NETWORK_EXCEPTION),
+            };
+            let (topic, index) = &partition;
+            if taken == Err(ErrorCode::UNKNOWN_SERVER_ERROR) {
+                self.cluster.warn(format!("Unknown server error while fetching {topic}-{index}"));
+            }
+            match taken {
+                Ok(()) => {}
+                Err(ErrorCode::OFFSET_OUT_OF_RANGE) => {
+                    failures.push(PartitionFailure::OutOfRange(partition, at))
                 }
+                Err(error) if is_passing(error) => self.leaders.doubt(topic, *index, leader),
+                Err(error) => failures.push(PartitionFailure::Refused(partition, error)),
             }
         }
         failures
+    }
+
+    fn buffer(&mut self, partition: &TopicPartition, data: PartitionData) -> Result<(), ErrorCode> {
+        if data.error_code.is_some() {
+            return Err(data.error_code);
+        }
+
+        let aborted = data.aborted_transactions.unwrap_or_default();
+        if let Some(records) = data.records.bytes().filter(|b| !b.is_empty()) {
+            self.served.insert(partition.clone(), Instant::now());
+            self.buffered.push_back(Fetched {
+                partition: partition.clone(),
+                records: records.clone(),
+                aborted: aborted.iter().map(|a| (a.first_offset, a.producer_id)).collect(),
+                ..Fetched::default()
+            });
+        }
+        Ok(())
     }
 
     /// Hands out what was fetched, record by record, until `each` breaks; the position follows. The next call continues there.
@@ -361,35 +383,34 @@ pub(super) fn decode_error(partition: &TopicPartition, reason: String) -> FetchE
 
 async fn fetch(
     connection: &Connection,
-    asked: Vec<(TopicPartition, i64)>,
+    asked: &[Asked],
     options: FetchOptions,
 ) -> Result<FetchResponse, CallError> {
     // From 13 on topics go by id alone.
     let version = connection.version_of::<FetchRequest>()?.min(12);
-    let topics = group_by_topic(asked).into_iter().map(|(topic, partitions)| {
-        let partition = |(partition, fetch_offset)| FetchPartition {
-            partition,
-            fetch_offset,
-            partition_max_bytes: options.max_partition_bytes,
-            ..FetchPartition::default()
-        };
-        FetchTopic {
-            topic,
-            partitions: partitions.into_iter().map(partition).collect(),
-            ..FetchTopic::default()
-        }
-    });
+    let partition = |one: &Asked| FetchPartition {
+        partition: one.partition.1,
+        fetch_offset: one.at,
+        current_leader_epoch: if version >= 9 { one.leader_epoch } else { -1 },
+        partition_max_bytes: options.max_partition_bytes,
+        ..FetchPartition::default()
+    };
+    let mut topics = Vec::new();
+    for run in asked.chunk_by(|a, b| a.partition.0 == b.partition.0) {
+        let topic = run[0].partition.0.clone();
+        let partitions = run.iter().map(partition).collect();
+        topics.push(FetchTopic { topic, partitions, ..FetchTopic::default() });
+    }
 
     let request = FetchRequest {
         max_wait_ms: options.max_wait_ms,
         min_bytes: options.min_bytes,
         max_bytes: options.max_bytes,
         isolation_level: i8::from(options.read_committed),
-        topics: topics.collect(),
+        topics,
         ..FetchRequest::default()
     };
-    let waits = Duration::from_millis(u64::try_from(options.max_wait_ms).unwrap_or(0));
-    connection.with_extra_timeout(waits).call_with_version(version, &request).await
+    connection.with_extra_timeout(options.max_wait()).call_with_version(version, &request).await
 }
 
 fn deliver_records(

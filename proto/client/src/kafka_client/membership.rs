@@ -17,20 +17,18 @@ use proto::kafka::messages::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
 };
 use proto::kafka::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
-use proto::kafka::messages::metadata::MetadataResponse;
 use proto::kafka::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use proto::kafka::{ErrorCode, Request, Str};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::assignor::{Assignor, Claim, Subscriber, from_shares, to_shares};
-use super::cluster::Cluster;
-use super::connection::{CallError, Connection};
+use super::cluster::{Cluster, Target};
+use super::connection::CallError;
 use super::incremental::{IncrementalMember, JOIN, LEAVE, LEAVE_STATIC};
-use super::offsets::{Committer, TopicPartition, commit};
-use super::reports::Reported;
+use super::offsets::{Committer, TopicPartition, fetch_committed};
 
-/// Time to look for a coordinator, for a caller without other work, before the search restarts.
-const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(60);
+/// The limit of a wait to leave a group. When the request does not arrive, the session ends by itself.
+pub(super) const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Options of a member, named as in Java's `ConsumerConfig`.
 #[derive(Debug, Clone)]
@@ -40,7 +38,6 @@ pub struct GroupOptions {
     pub session_timeout: Duration,
     pub max_poll_interval: Duration,
     pub heartbeat_interval: Duration,
-    pub retry_backoff: Duration,
     /// `partition.assignment.strategy`, by preference
     pub assignors: Vec<Assignor>,
     /// `group.protocol=consumer`: the coordinator assigns the partitions, and sets the session timeout and the heartbeat interval
@@ -69,51 +66,47 @@ impl GroupError {
         }
     }
 
+    fn from_call(group: &Str, error: CallError) -> Self {
+        match error {
+            CallError::NoCoordinator { refusal, .. } => {
+                Self::refused(group, refusal.code, refusal.message)
+            }
+            CallError::Unsupported { .. } => {
+                Self::refused(group, ErrorCode::UNSUPPORTED_VERSION, Some(error.to_string().into()))
+            }
+            error => Self::Call(error),
+        }
+    }
+
     /// Whether it may be over soon: a coordinator is away, or not found yet.
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::Refused { error, .. } => error.is_retriable(),
-            Self::Call(error) => !error.is_final(),
+            Self::Call(error) => error.is_retriable(),
             Self::Encode(_) => false,
         }
     }
 }
 
-/// Request to the coordinator that runs next to other work, with its answer.
+/// The answer to a heartbeat.
 #[derive(Debug)]
-pub enum CoordinatorCall {
-    Heartbeat(Result<ErrorCode, GroupError>),
-    IncrementalHeartbeat(Result<ConsumerGroupHeartbeatResponse, GroupError>),
-    /// the offsets, and those that were refused
-    Commit(BTreeMap<TopicPartition, i64>, Result<Vec<(TopicPartition, ErrorCode)>, GroupError>),
+pub(super) enum Heartbeat {
+    Classic(ErrorCode),
+    Incremental(ConsumerGroupHeartbeatResponse),
 }
 
-async fn find(
-    cluster: &mut Cluster,
-    group: &Str,
-    limit: Duration,
-) -> Result<Connection, GroupError> {
-    let found = cluster.find_coordinator(group, limit).await?;
-    found.map_err(|refusal| GroupError::refused(group, refusal.code, refusal.message))
-}
-
-/// Sends a request of the new protocols to the group's coordinator, if it has one now.
+/// Sends a request to the group's coordinator.
 pub(super) async fn call_coordinator<R: Request>(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     group: &Str,
     request: &R,
 ) -> Result<R::Response, GroupError> {
-    let coordinator = find(cluster, group, Duration::ZERO).await?;
-    if let Err(error) = coordinator.version_of::<R>() {
-        let message = Some(error.to_string().into());
-        return Err(GroupError::refused(group, ErrorCode::UNSUPPORTED_VERSION, message));
-    }
-    Ok(coordinator.call(request).await?)
+    let answer = cluster.call(Target::Group(group), request).await;
+    answer.map_err(|error| GroupError::from_call(group, error))
 }
 
 #[derive(Debug)]
 pub struct Membership {
-    /// its own connections: a join may wait for minutes, a fetch must not wait behind it
     cluster: Cluster,
     options: GroupOptions,
     member_id: Str,
@@ -125,17 +118,10 @@ pub struct Membership {
     /// the partitions that a cooperative member has owned throughout the last [`Self::join`]
     kept: BTreeSet<TopicPartition>,
     /// as the group's leader: how many partitions each topic had when they were shared out
-    shared: BTreeMap<Str, i32>,
+    pub(super) shared: BTreeMap<Str, i32>,
+    is_joining: bool,
     /// `None` in the classic protocol
     incremental: Option<IncrementalMember>,
-}
-
-fn partition_counts(metadata: &MetadataResponse) -> BTreeMap<Str, i32> {
-    let count = metadata.topics.iter().filter_map(|t| {
-        let count = i32::try_from(t.partitions.len()).ok()?;
-        Some((t.name.clone()?.detach(), count))
-    });
-    count.collect()
 }
 
 fn millis(duration: Duration) -> i32 {
@@ -143,7 +129,6 @@ fn millis(duration: Duration) -> i32 {
 }
 
 impl Membership {
-    /// `cluster`: connections of its own.
     pub fn new(cluster: Cluster, options: GroupOptions) -> Self {
         let interval = options.heartbeat_interval;
         Self {
@@ -156,6 +141,7 @@ impl Membership {
             chosen: None,
             kept: BTreeSet::new(),
             shared: BTreeMap::new(),
+            is_joining: false,
         }
     }
 
@@ -187,27 +173,11 @@ impl Membership {
         self.options.assignors.iter().all(|assignor| *assignor == Assignor::CooperativeSticky)
     }
 
-    /// As the group's leader: whether topics have other partitions than were shared out. Members that do not lead rely on
-    /// that.
-    pub async fn has_outdated_shares(&mut self) -> bool {
-        if self.shared.is_empty() {
-            return false;
-        }
-        let topics: Vec<&str> = self.shared.keys().map(Str::as_str).collect();
-        let metadata = self.cluster.fetch_metadata(Some(&topics)).await;
-        metadata.is_ok_and(|metadata| partition_counts(&metadata) != self.shared)
-    }
-
-    /// Whether the member has no partitions: whether a topic had no partitions yet.
-    pub fn has_empty_topic(&self) -> bool {
-        self.shared.values().any(|count| *count == 0)
-    }
-
     pub fn options(&self) -> &GroupOptions {
         &self.options
     }
 
-    fn committer(&self) -> Committer {
+    pub(super) fn committer(&self) -> Committer {
         let (member_id, generation) = match &self.incremental {
             Some(member) => (member.id.clone(), member.epoch),
             None => (self.member_id.clone(), self.generation),
@@ -220,99 +190,89 @@ impl Membership {
         }
     }
 
-    pub async fn find_coordinator(&mut self) -> Result<Connection, GroupError> {
-        find(&mut self.cluster, &self.options.group, COORDINATOR_TIMEOUT).await
+    /// Pauses after an error that may pass, and returns any other. A consumer waits for its group without a limit.
+    async fn pause_after(&self, error: GroupError) -> Result<(), GroupError> {
+        if !error.is_retriable() {
+            return Err(error);
+        }
+        self.cluster.warn(error);
+        sleep(self.cluster.backoff.first).await;
+        Ok(())
+    }
+
+    /// Returns the group's offsets of these partitions.
+    pub(super) async fn fetch_committed(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, i64>, GroupError> {
+        let group = &self.options.group;
+        loop {
+            let error = match fetch_committed(&self.cluster, group, Some(partitions), true).await {
+                Ok(Ok(offsets)) => return Ok(offsets),
+                Ok(Err(code)) => GroupError::refused(group, code, None),
+                Err(error) => GroupError::from_call(group, error),
+            };
+            self.pause_after(error).await?;
+        }
     }
 
     /// Joins, again until it holds, and returns the partitions that are ours.
     pub async fn join(&mut self, topics: &[Str]) -> Result<Vec<TopicPartition>, GroupError> {
-        if let Some(member) = &mut self.incremental {
-            member.topics = topics.to_vec();
-            return self.join_incrementally(topics).await;
-        }
-
         if self.is_cooperative() {
             self.kept.clone_from(&self.claim.partitions);
         }
 
-        let mut reported = Reported::default();
-        loop {
-            let coordinator = match self.find_coordinator().await {
-                Ok(coordinator) => coordinator,
-                Err(error) if error.is_retriable() => {
-                    warn_once!(&mut reported, error.to_string());
-                    sleep(self.options.retry_backoff).await;
-                    continue;
+        self.is_joining = true;
+        let assigned = loop {
+            let tried = match &mut self.incremental {
+                Some(member) => {
+                    member.topics = topics.to_vec();
+                    self.try_join_incrementally(topics).await
                 }
-                Err(error) => return Err(error),
+                None => self.try_join(topics).await,
             };
-
-            let error = match self.try_join(&coordinator, topics).await {
-                Ok(Ok(assigned)) => {
-                    let partitions: BTreeSet<_> = assigned.iter().cloned().collect();
-                    let has_lost_some = !self.claim.partitions.is_subset(&partitions);
-                    self.kept.retain(|partition| partitions.contains(partition));
-                    self.claim = Claim { partitions, generation: self.generation };
-
-                    // The next owner gets these partitions only after this member has joined without them.
-                    if has_lost_some && self.is_cooperative() {
-                        continue;
-                    }
-                    return Ok(assigned);
+            match tried {
+                Ok(Ok(assigned)) if self.incremental.is_some() || self.take_over(&assigned) => {
+                    break assigned;
                 }
-                Ok(Err(error)) => error,
-                Err(GroupError::Call(error)) => {
-                    warn_once!(&mut reported, error.to_string());
-                    ErrorCode::COORDINATOR_NOT_AVAILABLE
-                }
-                Err(error) => return Err(error),
-            };
-
-            if !self.recover(error) {
-                return Err(GroupError::Refused {
-                    group: self.options.group.clone(),
-                    error,
-                    message: String::new(),
-                });
+                Ok(Ok(_) | Err(ErrorCode::MEMBER_ID_REQUIRED)) => {}
+                Ok(Err(code)) if self.recover(code) => sleep(self.cluster.backoff.first).await,
+                Ok(Err(code)) => return Err(GroupError::refused(&self.options.group, code, None)),
+                Err(error) => self.pause_after(error).await?,
             }
+        };
+        self.is_joining = false;
+        Ok(assigned)
+    }
 
-            if error != ErrorCode::MEMBER_ID_REQUIRED {
-                sleep(self.options.retry_backoff).await;
-            }
-        }
+    /// Notes an assignment of the classic protocol. Returns whether the join is complete.
+    fn take_over(&mut self, assigned: &[TopicPartition]) -> bool {
+        let partitions: BTreeSet<_> = assigned.iter().cloned().collect();
+        let has_lost_some = !self.claim.partitions.is_subset(&partitions);
+        self.kept.retain(|partition| partitions.contains(partition));
+        self.claim = Claim { partitions, generation: self.generation };
+
+        // The next owner gets these partitions only after this member has joined without them.
+        !(has_lost_some && self.is_cooperative())
     }
 
     /// Joins if the group does not know this member, and takes over the coordinator's last assignment.
-    async fn join_incrementally(
-        &mut self,
-        topics: &[Str],
-    ) -> Result<Vec<TopicPartition>, GroupError> {
-        let names: Vec<&str> = topics.iter().map(Str::as_str).collect();
-        let mut reported = Reported::default();
-        loop {
-            match self.try_join_incrementally(&names).await {
-                Ok(Some(assigned)) => return Ok(assigned),
-                Ok(None) => {}
-                Err(error) if error.is_retriable() => warn_once!(&mut reported, error.to_string()),
-                Err(error) => return Err(error),
-            }
-            sleep(self.options.retry_backoff).await;
-        }
-    }
-
     async fn try_join_incrementally(
         &mut self,
-        topics: &[&str],
-    ) -> Result<Option<Vec<TopicPartition>>, GroupError> {
+        topics: &[Str],
+    ) -> Result<Result<Vec<TopicPartition>, ErrorCode>, GroupError> {
         let first_heartbeat = if self.is_known() { None } else { self.incremental_heartbeat() };
         if let Some(request) = first_heartbeat {
-            self.find_coordinator().await?;
-            let answer = call_coordinator(&mut self.cluster, &request.group_id, &request).await?;
-            self.is_reconciled(Ok(answer))?;
+            let answer = call_coordinator(&self.cluster, &request.group_id, &request).await?;
+            self.on_heartbeat(Ok(Heartbeat::Incremental(answer)))?;
         }
-        let metadata = self.cluster.fetch_metadata(Some(topics)).await?;
+
+        let names: Vec<&str> = topics.iter().map(Str::as_str).collect();
+        let metadata = self.cluster.fetch_metadata(Some(&names)).await?;
         let member = self.incremental.as_mut().filter(|member| member.epoch > JOIN);
-        Ok(member.map(|member| member.take_assignment(&metadata)))
+        Ok(member
+            .map(|member| member.take_assignment(&metadata))
+            .ok_or(ErrorCode::UNKNOWN_MEMBER_ID))
     }
 
     /// The next heartbeat. `None` in the classic protocol.
@@ -327,23 +287,27 @@ impl Membership {
     }
 
     /// Whether the member continues as it is after this answer; otherwise it has to call [`Self::join`].
-    pub fn is_reconciled(
+    pub(super) fn on_heartbeat(
         &mut self,
-        answer: Result<ConsumerGroupHeartbeatResponse, GroupError>,
+        answer: Result<Heartbeat, GroupError>,
     ) -> Result<bool, GroupError> {
-        let Some(member) = &mut self.incremental else {
-            return Ok(true);
+        let (code, message) = match (answer, &mut self.incremental) {
+            (Err(error), _) if !error.is_retriable() => return Err(error),
+            (Ok(Heartbeat::Classic(code)), _) => (code, None),
+            (Ok(Heartbeat::Incremental(answer)), Some(member)) => match member.on_answer(&answer) {
+                Ok(()) => return Ok(member.is_reconciled()),
+                Err(code) => (code, answer.error_message),
+            },
+            // The session continues while the coordinator is away.
+            _ => return Ok(true),
         };
 
-        let taken = answer.and_then(|answer| {
-            let taken = member.on_answer(&answer);
-            taken.map_err(|error| {
-                GroupError::refused(&self.options.group, error, answer.error_message)
-            })
-        });
-        match taken {
-            Err(error) if !error.is_retriable() => Err(error),
-            _ => Ok(member.is_reconciled()),
+        match code {
+            code if code.is_none() || code.is_retriable() => Ok(true),
+            // Its place in the group stays ours while the others join.
+            ErrorCode::REBALANCE_IN_PROGRESS => Ok(false),
+            code if self.recover(code) => Ok(false),
+            code => Err(GroupError::refused(&self.options.group, code, message)),
         }
     }
 
@@ -372,7 +336,6 @@ impl Membership {
 
     async fn try_join(
         &mut self,
-        coordinator: &Connection,
         topics: &[Str],
     ) -> Result<Result<Vec<TopicPartition>, ErrorCode>, GroupError> {
         let mut protocols = Vec::new();
@@ -399,9 +362,12 @@ impl Membership {
             ..JoinGroupRequest::default()
         };
 
+        let group = &self.options.group;
+        let found = self.cluster.connect(Target::Group(group)).await;
+        let coordinator = found.map_err(|error| GroupError::from_call(group, error))?;
+
         // Both wait for the other members.
         let coordinator = coordinator.with_extra_timeout(self.options.max_poll_interval);
-        let group = &self.options.group;
         let waiting = || format!("group {group}: the broker waits for other members to join");
         let reporter = self.cluster.reporter().clone();
         let joined = reporter.wait(waiting, coordinator.call(&request)).await?;
@@ -463,7 +429,10 @@ impl Membership {
         topics.dedup();
 
         let metadata = self.cluster.fetch_metadata(Some(&topics)).await?;
-        let counts = partition_counts(&metadata);
+        let counts = metadata.topics.iter().filter_map(|topic| {
+            Some((topic.name.as_ref()?.detach(), topic.partitions.len() as i32))
+        });
+        let counts: BTreeMap<Str, i32> = counts.collect();
         let mut assignments = Vec::with_capacity(members.len());
         for (member_id, partitions) in assignor.assign(members, &counts) {
             let assignment = ConsumerProtocolAssignment {
@@ -482,7 +451,9 @@ impl Membership {
     }
 
     /// Keeps this member's place in the group. The future can run as a separate task.
-    pub fn heartbeat(&self) -> impl Future<Output = (Cluster, CoordinatorCall)> + Send + use<> {
+    pub(super) fn heartbeat(
+        &self,
+    ) -> impl Future<Output = Result<Heartbeat, GroupError>> + Send + use<> {
         let request = HeartbeatRequest {
             group_id: self.options.group.clone(),
             generation_id: self.generation,
@@ -492,70 +463,26 @@ impl Membership {
         };
 
         let incremental = self.incremental_heartbeat();
-        let mut cluster = self.cluster.clone();
+        let cluster = self.cluster.without_retries();
         async move {
-            if let Some(request) = incremental {
-                let answer = call_coordinator(&mut cluster, &request.group_id, &request).await;
-                return (cluster, CoordinatorCall::IncrementalHeartbeat(answer));
-            }
-            let ask = async {
-                let coordinator = find(&mut cluster, &request.group_id, Duration::ZERO).await?;
-                Ok(coordinator.call(&request).await?.error_code)
-            };
-            let answer = ask.await;
-            (cluster, CoordinatorCall::Heartbeat(answer))
-        }
-    }
-
-    /// Commits as this member. The future can run as a separate task.
-    pub fn commit(
-        &self,
-        offsets: BTreeMap<TopicPartition, i64>,
-    ) -> impl Future<Output = (Cluster, CoordinatorCall)> + Send + use<> {
-        let who = self.committer();
-        let mut cluster = self.cluster.clone();
-        async move {
-            let ask = async {
-                let coordinator = find(&mut cluster, &who.group, Duration::ZERO).await?;
-                Ok(commit(&coordinator, &who, &offsets).await?)
-            };
-            let answer = ask.await;
-            (cluster, CoordinatorCall::Commit(offsets, answer))
-        }
-    }
-
-    /// Takes the connections over that an errand has made.
-    pub fn set_cluster(&mut self, cluster: Cluster) {
-        self.cluster = cluster;
-    }
-
-    /// Whether we are still a member after this answer to a heartbeat; otherwise we have to join again. The session
-    /// continues while the coordinator is away.
-    pub fn is_member(&mut self, answer: Result<ErrorCode, GroupError>) -> Result<bool, GroupError> {
-        let error = match answer {
-            Ok(error) => error,
-            Err(error) if error.is_retriable() => return Ok(true),
-            Err(error) => return Err(error),
-        };
-        match error {
-            ErrorCode::NONE
-            | ErrorCode::NOT_COORDINATOR
-            | ErrorCode::COORDINATOR_NOT_AVAILABLE
-            | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => Ok(true),
-            // Its place in the group stays ours while the others join.
-            ErrorCode::REBALANCE_IN_PROGRESS => Ok(false),
-            error if self.recover(error) => Ok(false),
-            error => Err(GroupError::Refused {
-                group: self.options.group.clone(),
-                error,
-                message: String::new(),
-            }),
+            let group = &request.group_id;
+            Ok(match incremental {
+                Some(request) => {
+                    Heartbeat::Incremental(call_coordinator(&cluster, group, &request).await?)
+                }
+                None => Heartbeat::Classic(
+                    call_coordinator(&cluster, group, &request).await?.error_code,
+                ),
+            })
         }
     }
 
     /// Leaves, so that the others need not wait for the session to end. A static member stays.
     pub async fn leave(&mut self, reason: &'static str) {
-        self.send_leave(reason).await;
+        if self.is_joining {
+            self.cluster.drop_coordinators();
+        }
+        let _ = timeout(LEAVE_TIMEOUT, self.send_leave(reason)).await;
 
         self.member_id = Str::EMPTY;
         self.forget_generation();
@@ -564,19 +491,19 @@ impl Membership {
         }
     }
 
-    async fn send_leave(&mut self, reason: &'static str) {
+    async fn send_leave(&self, reason: &'static str) {
+        let cluster = self.cluster.without_retries();
         let last_heartbeat = if self.is_known() { self.incremental_heartbeat() } else { None };
         if let Some(mut request) = last_heartbeat {
             request.member_epoch = if request.instance_id.is_some() { LEAVE_STATIC } else { LEAVE };
-            let _ = call_coordinator(&mut self.cluster, &request.group_id, &request).await;
+            let _ = call_coordinator(&cluster, &request.group_id, &request).await;
         }
 
         if self.member_id.is_empty() || self.options.instance_id.is_some() {
             return;
         }
 
-        let found = find(&mut self.cluster, &self.options.group, Duration::ZERO);
-        let Ok(coordinator) = found.await else {
+        let Ok(coordinator) = cluster.connect(Target::Group(&self.options.group)).await else {
             return;
         };
         let Ok(version) = coordinator.version_of::<LeaveGroupRequest>() else {
@@ -597,7 +524,6 @@ impl Membership {
             request.member_id = self.member_id.clone();
         }
 
-        // When it does not arrive, the session ends by itself.
         let _ = coordinator.call_with_version(version, &request).await;
     }
 }

@@ -5,8 +5,8 @@
 //! | `connection` | one connection to one broker: versions agreed on, requests in flight |
 //! | `login` | SASL, and what protects a connection |
 //! | `hold` | how long a quota keeps a client from sending |
-//! | `cluster` | connections to all brokers of a cluster, metadata, coordinators |
-//! | `admin` | requests that describe and change a cluster, their error and their retries |
+//! | `cluster` | for all tools: connections, the choice of a broker, leaders, backoff and retries |
+//! | `admin` | requests that describe and change a cluster, and their error |
 //! | `offsets` | log start and end, by time, committed, commit |
 //! | `assignor` | partitions shared out among members |
 //! | `fetcher` | records of given partitions |
@@ -17,27 +17,14 @@
 //! | `partitioner` | which partition a key belongs to |
 //! | `reports` | messages for a user who waits |
 //! | `producer` | batches of one topic, sent and repeated |
-//! | `produce_call` | one Produce request, and its outcome for each batch |
-//! | `producer_record` | a record to produce, and its encoding |
 //! | `transactions` | what belongs to a producer's transaction, and its end |
-
-/// Logs a problem, but not each time that it is met again. A macro, so that the line bears the module that logs it.
-macro_rules! warn_once {
-    ($reported:expr, $line:expr) => {{
-        let (reported, line): (&mut $crate::kafka_client::reports::Reported, String) =
-            ($reported, $line);
-        if reported.is_due(&line) {
-            tracing::warn!("{line}");
-        }
-    }};
-}
 
 pub mod admin;
 pub mod assignor;
+mod call_error;
 pub mod cluster;
 pub mod connection;
 pub mod consumer;
-mod failover;
 pub mod fetcher;
 mod hold;
 pub mod identity;
@@ -46,13 +33,11 @@ mod login;
 pub mod membership;
 pub mod offsets;
 pub mod partitioner;
-mod produce_call;
 pub mod producer;
-mod producer_record;
 pub mod reports;
 pub mod share_consumer;
 pub mod transactions;
 
-pub use cluster::Cluster;
+pub use cluster::{Cluster, Target};
 pub use connection::{CallError, Connection, Options};
 pub use login::{InvalidLogin, Login, LoginError, Security};

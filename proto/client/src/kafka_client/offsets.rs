@@ -19,7 +19,7 @@ use proto::kafka::messages::offset_fetch::{
 };
 use proto::kafka::{ErrorCode, Str};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, Retry, Target};
 use super::connection::{CallError, Connection};
 
 /// A partition by its name.
@@ -45,7 +45,7 @@ type Asked<T> = Vec<(TopicPartition, T)>;
 
 /// Partitions by the brokers that lead them, and why others have no leader.
 async fn group_by_leader<T: Copy>(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     partitions: &BTreeMap<TopicPartition, T>,
 ) -> Result<(BTreeMap<i32, Asked<T>>, Asked<ErrorCode>), CallError> {
     let topics: Vec<Str> =
@@ -78,49 +78,82 @@ async fn group_by_leader<T: Copy>(
 /// Answers by partition.
 pub type ByPartition = BTreeMap<TopicPartition, Result<i64, ErrorCode>>;
 
-/// Asks each partition's leader for the offset at a time; -1 where no record is that young.
-pub async fn list_offsets(
-    cluster: &mut Cluster,
-    times: &BTreeMap<TopicPartition, i64>,
-    isolation_level: i8,
-) -> Result<ByPartition, CallError> {
-    match list_reachable_offsets(cluster, times, isolation_level).await? {
-        (found, None) => Ok(found),
-        (_, Some(error)) => Err(error),
-    }
-}
-
-/// Lists the offsets of all reachable leaders, with the reason why another one is not reachable.
-pub async fn list_reachable_offsets(
-    cluster: &mut Cluster,
-    times: &BTreeMap<TopicPartition, i64>,
-    isolation_level: i8,
+/// Asks each leader once. Returns the answers, and the reason why a leader has given none.
+async fn ask_leaders(
+    cluster: &Cluster,
+    asked: &BTreeMap<TopicPartition, i64>,
+    ask: &impl AsyncFn(&Connection, Asked<i64>) -> Result<ByPartition, CallError>,
 ) -> Result<(ByPartition, Option<CallError>), CallError> {
-    let (led, without) = group_by_leader(cluster, times).await?;
+    let (led, without) = group_by_leader(cluster, asked).await?;
     let mut found: ByPartition =
         without.into_iter().map(|(name, error)| (name, Err(error))).collect();
     let mut unreachable = None;
     for (leader, asked) in led {
-        let answered = match cluster.connect_broker(leader).await {
-            Ok(leader) => ask_leader(&leader, asked, isolation_level, &mut found).await,
-            Err(error) => Err(error),
-        };
-        unreachable = unreachable.or(answered.err());
+        let answer = async { ask(&cluster.connect(Target::Broker(leader)).await?, asked).await };
+        match answer.await {
+            Ok(answer) => found.extend(answer),
+            Err(error) => unreachable = Some(error),
+        }
     }
     Ok((found, unreachable))
+}
+
+/// Asks the leaders, and again for the partitions whose leader is lost, moves or is being elected.
+async fn follow_leaders(
+    cluster: &Cluster,
+    mut asked: BTreeMap<TopicPartition, i64>,
+    ask: impl AsyncFn(&Connection, Asked<i64>) -> Result<ByPartition, CallError>,
+) -> Result<ByPartition, CallError> {
+    /// A partition that has no leader for this time is reported with its error.
+    const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+
+    let mut found = ByPartition::new();
+    let mut retry = Retry::new(cluster);
+    loop {
+        let (answers, unreachable) = ask_leaders(cluster, &asked, &ask).await?;
+
+        // A repeated deletion up to the log's end would delete newer records, so no partition with a result is asked again.
+        asked.retain(|name, _| match answers.get(name) {
+            Some(Ok(_) | Err(ErrorCode::REQUEST_TIMED_OUT)) => false,
+            Some(Err(code)) => retry.allows(*code) && retry.waited() < LEADER_TIMEOUT,
+            None => unreachable.is_some(),
+        });
+        found.extend(answers);
+
+        match unreachable {
+            Some(error) => retry.after_error(error).await?,
+            None if asked.is_empty() => return Ok(found),
+            None => retry.pause().await,
+        }
+    }
+}
+
+/// Returns the offset of each partition at its time; -1 where no record is that young.
+pub async fn list_offsets(
+    cluster: &Cluster,
+    times: BTreeMap<TopicPartition, i64>,
+) -> Result<ByPartition, CallError> {
+    follow_leaders(cluster, times, async |leader, asked| ask_for_offsets(leader, asked, 0).await)
+        .await
+}
+
+/// Returns the offsets of the leaders that answer at the first attempt.
+pub async fn list_reachable_offsets(
+    cluster: &Cluster,
+    times: &BTreeMap<TopicPartition, i64>,
+) -> Result<ByPartition, CallError> {
+    let ask = async |leader: &Connection, asked| ask_for_offsets(leader, asked, 0).await;
+    Ok(ask_leaders(cluster, times, &ask).await?.0)
 }
 
 /// Has each partition's leader delete the records before an offset; -1: all that are committed. Gives where the logs
 /// begin then.
 pub async fn delete_records(
-    cluster: &mut Cluster,
-    offsets: &BTreeMap<TopicPartition, i64>,
+    cluster: &Cluster,
+    offsets: BTreeMap<TopicPartition, i64>,
     timeout: Duration,
 ) -> Result<ByPartition, CallError> {
-    let (led, without) = group_by_leader(cluster, offsets).await?;
-    let mut found: ByPartition =
-        without.into_iter().map(|(name, error)| (name, Err(error))).collect();
-    for (leader, asked) in led {
+    let ask = async |leader: &Connection, asked: Asked<i64>| {
         let topics = group_by_topic(asked).into_iter().map(|(name, partitions)| {
             let partition = |(partition_index, offset)| DeleteRecordsPartition {
                 partition_index,
@@ -139,8 +172,8 @@ pub async fn delete_records(
             timeout_ms: i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX),
             ..DeleteRecordsRequest::default()
         };
-        let response = cluster.connect_broker(leader).await?.call(&request).await?;
-        for topic in response.topics {
+        let mut found = ByPartition::new();
+        for topic in leader.call(&request).await?.topics {
             for partition in topic.partitions {
                 let name = (topic.name.clone(), partition.partition_index);
                 let begin = match partition.error_code {
@@ -150,16 +183,16 @@ pub async fn delete_records(
                 found.insert(name, begin);
             }
         }
-    }
-    Ok(found)
+        Ok(found)
+    };
+    follow_leaders(cluster, offsets, ask).await
 }
 
-async fn ask_leader(
+pub(super) async fn ask_for_offsets(
     connection: &Connection,
-    asked: Vec<(TopicPartition, i64)>,
+    asked: Asked<i64>,
     isolation_level: i8,
-    found: &mut ByPartition,
-) -> Result<(), CallError> {
+) -> Result<ByPartition, CallError> {
     let version = connection.version_of::<ListOffsetsRequest>()?;
     let topics = group_by_topic(asked).into_iter().map(|(name, partitions)| ListOffsetsTopic {
         name,
@@ -187,13 +220,14 @@ async fn ask_leader(
         ErrorCode::NONE => Ok(p.offset),
         error => Err(error),
     };
+    let mut found = ByPartition::new();
     for topic in &response.topics {
         for partition in &topic.partitions {
             let name = (topic.name.clone(), partition.partition_index);
             found.insert(name, offset(partition));
         }
     }
-    Ok(())
+    Ok(found)
 }
 
 /// Later versions of OffsetCommit and OffsetFetch name topics by their ids.
@@ -201,8 +235,18 @@ const LAST_VERSION_WITH_NAMES: i16 = 9;
 
 /// Offsets that the group has committed, of these partitions or of all. Only the list of all has negative
 /// offsets. `require_stable`: an error while a transaction may still change one.
-pub async fn fetch_committed(
-    coordinator: &Connection,
+pub(super) async fn fetch_committed(
+    cluster: &Cluster,
+    group: &str,
+    partitions: Option<&[TopicPartition]>,
+    require_stable: bool,
+) -> Result<Result<BTreeMap<TopicPartition, i64>, ErrorCode>, CallError> {
+    let ask = |coordinator| ask_for_committed(coordinator, group, partitions, require_stable);
+    cluster.repeat(Target::Group(group), ask, |answer| answer.as_ref().err().copied()).await
+}
+
+async fn ask_for_committed(
+    coordinator: Connection,
     group: &str,
     partitions: Option<&[TopicPartition]>,
     require_stable: bool,
@@ -288,12 +332,23 @@ impl Committer {
     }
 }
 
-/// Commits; the error codes of the partitions that were refused.
-pub async fn commit(
-    coordinator: &Connection,
+/// Commits. Returns the first partition that was refused.
+pub(super) async fn commit(
+    cluster: &Cluster,
     who: &Committer,
     offsets: &BTreeMap<TopicPartition, i64>,
-) -> Result<Vec<(TopicPartition, ErrorCode)>, CallError> {
+) -> Result<Option<(TopicPartition, ErrorCode)>, CallError> {
+    // The offsets of a deleted topic are not worth a wait.
+    let cluster = cluster.clone().with_topic_creation(false);
+    let send = |coordinator| send_commit(coordinator, who, offsets);
+    cluster.repeat(Target::Group(&who.group), send, |refused| Some(refused.as_ref()?.1)).await
+}
+
+async fn send_commit(
+    coordinator: Connection,
+    who: &Committer,
+    offsets: &BTreeMap<TopicPartition, i64>,
+) -> Result<Option<(TopicPartition, ErrorCode)>, CallError> {
     let topics = group_by_topic(offsets.iter().map(|(p, o)| (p.clone(), *o)));
     let request = OffsetCommitRequest {
         group_id: who.group.clone(),
@@ -321,14 +376,8 @@ pub async fn commit(
 
     let version = coordinator.version_of::<OffsetCommitRequest>()?.min(LAST_VERSION_WITH_NAMES);
     let response = coordinator.call_with_version(version, &request).await?;
-    let refused = response.topics.into_iter().flat_map(|topic| {
-        let name = topic.name;
-        topic
-            .partitions
-            .into_iter()
-            .filter(|p| p.error_code.is_some())
-            .map(move |p| ((name.clone(), p.partition_index), p.error_code))
-            .collect::<Vec<_>>()
-    });
-    Ok(refused.collect())
+    Ok(response.topics.into_iter().find_map(|topic| {
+        let refused = topic.partitions.iter().find(|one| one.error_code.is_some())?;
+        Some(((topic.name, refused.partition_index), refused.error_code))
+    }))
 }

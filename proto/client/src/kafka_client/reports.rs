@@ -12,7 +12,7 @@ use proto::kafka::ErrorCode;
 use tokio::time::timeout;
 
 /// The reason why a producer has given up on records.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error)]
 pub enum DeliveryError {
     /// a broker's error code without a message
     #[error("{0}")]
@@ -28,11 +28,11 @@ const AGAIN: Duration = Duration::from_secs(60);
 
 /// Recent reports, with their times.
 #[derive(Debug, Default)]
-pub struct Reported(BTreeMap<String, Instant>);
+struct Reported(BTreeMap<String, Instant>);
 
 impl Reported {
     /// Whether it has to be reported now; it counts as reported from here on.
-    pub fn is_due(&mut self, line: &str) -> bool {
+    fn is_due(&mut self, line: &str) -> bool {
         let now = Instant::now();
         self.0.retain(|_, at| now - *at < AGAIN);
         let is_due = !self.0.contains_key(line);
@@ -76,6 +76,13 @@ impl WaitReporter {
         self.0.is_some()
     }
 
+    /// Logs a problem with a remark, unless the same problem was logged in the last minute.
+    pub(super) fn warn(&self, problem: &str, remark: &str) {
+        if self.0.as_ref().is_some_and(|user| user.is_due(problem)) {
+            tracing::warn!("{problem}{remark}");
+        }
+    }
+
     /// Notes that a quota makes the client wait for `wait`. Short waits are reported together.
     pub fn report_throttle(&self, wait: Duration) {
         let Some(user) = &self.0 else {
@@ -100,10 +107,7 @@ impl WaitReporter {
             return done;
         }
 
-        let line = what();
-        if user.is_due(&line) {
-            tracing::warn!("{line}");
-        }
+        self.warn(&what(), "");
         work.await
     }
 }

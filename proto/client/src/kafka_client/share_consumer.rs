@@ -1,11 +1,10 @@
 //! A member of a share group that reads one topic (KIP-932; Java: `KafkaShareConsumer` with explicit acknowledgements).
 //! Each leader has one session, with one request in flight. A fetch carries the acknowledgements of the previous one.
-#![allow(clippy::disallowed_methods, reason = "a driver: heartbeats go by the clock")]
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 use std::pin::pin;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use proto::kafka::messages::share_acknowledge::{
     self, AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
@@ -20,18 +19,15 @@ use proto::kafka::messages::share_group_heartbeat::{
 use proto::kafka::{ErrorCode, Str, Uuid};
 use proto::records::{Batches, RecordsError};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::cluster::{Cluster, may_come};
+use super::cluster::{Cluster, Leaders, is_passing};
 use super::connection::{CallError, Connection};
 use super::consumer::ConsumerError;
-use super::fetcher::{Delivered, FetchOptions, MAX_BATCH, decode_error};
+use super::fetcher::{Delivered, FetchOptions, MAX_BATCH, TICK, decode_error};
 use super::incremental::{JOIN, LEAVE, interval_of, random_member_id};
-use super::membership::{GroupError, call_coordinator};
-use super::reports::Reported;
+use super::membership::{GroupError, LEAVE_TIMEOUT, call_coordinator};
 
-/// Wait before the next attempt after an error.
-const BACKOFF: Duration = Duration::from_millis(100);
 /// The acknowledgement of an offset without a record.
 const GAP: i8 = 0;
 /// The epoch that ends a session.
@@ -57,7 +53,7 @@ pub struct ShareOptions {
     pub max_records: i32,
 }
 
-/// Acknowledgements of one partition, by rising offset.
+/// Acknowledgements of one partition.
 type Runs = Vec<AcknowledgementBatch>;
 
 #[derive(Default)]
@@ -68,51 +64,52 @@ struct Session {
     epoch: i32,
     partitions: BTreeSet<i32>,
     acknowledgements: BTreeMap<i32, Runs>,
-    is_busy: bool,
+    /// when the answer to the fetch in flight is due
+    due: Option<Instant>,
+    /// whether that fetch has acknowledgements
+    awaits_confirmation: bool,
 }
 
 /// A leader's answer to a fetch.
 type Answer = Result<(Connection, ShareFetchResponse), CallError>;
 
+type HeartbeatAnswer = Result<ShareGroupHeartbeatResponse, GroupError>;
+
 pub struct ShareConsumer {
     cluster: Cluster,
-    /// connections of its own: a heartbeat must not wait behind a fetch
-    coordinators: Cluster,
+    leaders: Leaders,
     options: ShareOptions,
     member_id: Str,
     epoch: i32,
+    heartbeat: JoinSet<HeartbeatAnswer>,
     next_heartbeat: Instant,
     assigned: BTreeSet<(Uuid, i32)>,
     topic_id: Uuid,
-    leaders: BTreeMap<i32, i32>,
-    /// fetches wait for a lookup of the leaders at this time
-    next_lookup: Option<Instant>,
     sessions: BTreeMap<i32, Session>,
     /// fetches, with the ids of their leaders
     running: JoinSet<(i32, Answer)>,
-    /// with their leaders
-    buffered: VecDeque<(i32, PartitionData)>,
-    reported: Reported,
+    /// the records of one answer, and the leader that has sent it
+    buffered: VecDeque<PartitionData>,
+    source: i32,
 }
 
 impl ShareConsumer {
-    pub fn new(cluster: Cluster, coordinators: Cluster, options: ShareOptions) -> Self {
-        let now = Instant::now();
+    pub fn new(cluster: Cluster, options: ShareOptions) -> Self {
+        let topics = vec![options.topic.clone()];
         Self {
+            leaders: Leaders::new(cluster.clone(), Some(topics), options.fetch.metadata_max_age),
             cluster,
-            coordinators,
             options,
             member_id: random_member_id(),
             epoch: JOIN,
-            next_heartbeat: now,
+            heartbeat: JoinSet::new(),
+            next_heartbeat: Instant::now(),
             assigned: BTreeSet::new(),
             topic_id: Uuid::ZERO,
-            leaders: BTreeMap::new(),
-            next_lookup: Some(now),
             sessions: BTreeMap::new(),
             running: JoinSet::new(),
             buffered: VecDeque::new(),
-            reported: Reported::default(),
+            source: -1,
         }
     }
 
@@ -120,33 +117,26 @@ impl ShareConsumer {
     /// dropped while it waits.
     pub async fn poll(&mut self, limit: Option<i32>) -> Result<(), ConsumerError> {
         while self.buffered.is_empty() {
-            if self.next_lookup.is_some_and(|due| Instant::now() >= due) {
-                self.look_up_leaders().await?;
-            }
-            if Instant::now() >= self.next_heartbeat {
-                self.heartbeat().await?;
-            }
-
+            let pause = self.begin_due_heartbeat();
             self.send_fetches(limit);
-            let until =
-                self.next_lookup.map_or(self.next_heartbeat, |due| due.min(self.next_heartbeat));
             tokio::select! {
                 Some(Ok((leader, answer))) = self.running.join_next() => self.on_answer(leader, answer)?,
-                () = sleep(until.saturating_duration_since(Instant::now())) => {}
+                Some(Ok(answer)) = self.heartbeat.join_next() => self.on_heartbeat(answer)?,
+                _ = self.leaders.update() => self.on_metadata()?,
+                () = sleep(pause.min(TICK)) => {}
             }
         }
         Ok(())
     }
 
-    /// Hands out the acquired records until `each` breaks. Its outcomes are sent by the next poll, or by [`Self::close`]. A
-    /// record without an outcome returns to the group.
+    /// Hands out the acquired records until `each` breaks. A record that is never acknowledged returns to the group.
     pub fn drain_records(
         &mut self,
-        mut each: impl FnMut(Delivered<'_>) -> (Option<Acknowledgement>, ControlFlow<()>),
+        mut each: impl FnMut(Delivered<'_>) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, ConsumerError> {
-        while let Some((leader, data)) = self.buffered.pop_front() {
+        while let Some(data) = self.buffered.pop_front() {
             let index = data.partition_index;
-            let session = self.sessions.entry(leader).or_default();
+            let session = self.sessions.entry(self.source).or_default();
             let runs = session.acknowledgements.entry(index).or_default();
             let flow = deliver(&self.options, &data, runs, &mut each);
             let partition = (self.options.topic.clone(), index);
@@ -157,6 +147,13 @@ impl ShareConsumer {
         Ok(ControlFlow::Continue(()))
     }
 
+    /// Notes the outcome of a record of the last poll. The next request to its leader carries it.
+    pub fn acknowledge(&mut self, partition: i32, offset: i64, outcome: Acknowledgement) {
+        let session = self.sessions.entry(self.source).or_default();
+        let runs = session.acknowledgements.entry(partition).or_default();
+        push_run(runs, offset, offset, outcome as i8);
+    }
+
     /// Runs the caller's `work` on the records of one poll, and sends heartbeats meanwhile.
     pub async fn keep_alive<T>(
         &mut self,
@@ -164,62 +161,92 @@ impl ShareConsumer {
     ) -> Result<T, ConsumerError> {
         let mut work = pin!(work);
         loop {
+            let pause = self.begin_due_heartbeat();
             tokio::select! {
                 done = &mut work => return Ok(done),
-                () = sleep(self.next_heartbeat.saturating_duration_since(Instant::now())) => self.heartbeat().await?,
+                Some(Ok(answer)) = self.heartbeat.join_next() => self.on_heartbeat(answer)?,
+                () = sleep(pause) => {}
             }
         }
     }
 
-    /// Forgets the outcomes of the last [`Self::drain_records`], so the group gets those records again.
-    pub fn discard_acknowledgements(&mut self) {
-        self.sessions.values_mut().for_each(|session| session.acknowledgements.clear());
+    /// Sends the outcomes that were noted since the last poll, without fetching further records.
+    pub async fn send_acknowledgements(&mut self) {
+        self.acknowledge_at(self.source, false).await;
     }
 
-    /// Sends the last acknowledgements, and leaves the group.
-    pub async fn close(mut self) {
-        self.close_idle_sessions().await;
-        if self.epoch != JOIN {
-            self.epoch = LEAVE;
-            // When it does not arrive, the session ends by itself.
-            let _ = self.send_heartbeat().await;
+    /// Sends the last acknowledgements, and leaves the group. It takes `limit` at most.
+    pub async fn close(mut self, limit: Duration) {
+        let begun = Instant::now();
+        let confirmed = async {
+            self.acknowledge_at(self.source, true).await;
+            while self.sessions.values().any(|session| session.awaits_confirmation)
+                && self.close_next_session().await
+            {}
+        };
+        if timeout(limit, confirmed).await.is_err() {
+            self.report_lost_acknowledgements("a leader has not answered");
         }
-        while let Some(Ok((leader, answer))) = self.running.join_next().await {
-            let _ = self.on_answer(leader, answer);
-            self.close_idle_sessions().await;
-        }
-    }
 
-    async fn close_idle_sessions(&mut self) {
-        let all = std::mem::take(&mut self.sessions).into_iter();
-        let (busy, idle): (BTreeMap<_, _>, BTreeMap<_, _>) =
-            all.partition(|(_, session)| session.is_busy);
-        self.sessions = busy;
-
-        for session in idle.into_values() {
-            let Some(connection) = session.connection else {
-                continue;
-            };
-
-            let has_acknowledgements = !session.acknowledgements.is_empty();
-            let error = match connection.call(&self.closing_request(session.acknowledgements)).await
-            {
-                Ok(response) => {
-                    let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-                    let mut codes =
-                        partitions.map(|one| one.error_code).chain([response.error_code]);
-                    codes.find(|code| code.is_some()).map(|code| code.to_string())
-                }
-                Err(error) => Some(error.to_string()),
-            };
-            let Some(error) = error else { continue };
-            if has_acknowledgements {
-                self.report_lost_acknowledgements(&error);
+        // A fetch in flight may acquire records, which return to the group sooner if its session is closed.
+        let leave = async {
+            if let Some(Ok(answer)) = self.heartbeat.join_next().await {
+                let _ = self.on_heartbeat(answer);
             }
+            if self.epoch != JOIN {
+                self.epoch = LEAVE;
+                let _ = self.send_heartbeat().await;
+            }
+            for leader in Vec::from_iter(self.sessions.keys().copied()) {
+                self.acknowledge_at(leader, true).await;
+            }
+            while self.close_next_session().await {}
+        };
+        let _ = timeout(limit.saturating_sub(begun.elapsed()).min(LEAVE_TIMEOUT), leave).await;
+    }
+
+    /// Closes the session whose fetch ends next. Returns whether there was one.
+    async fn close_next_session(&mut self) -> bool {
+        let Some(Ok((leader, answer))) = self.running.join_next().await else { return false };
+        let _ = self.on_answer(leader, answer);
+        self.acknowledge_at(leader, true).await;
+        true
+    }
+
+    /// Sends the acknowledgements of a session that has no fetch in flight.
+    async fn acknowledge_at(&mut self, leader: i32, is_last: bool) {
+        let Some(session) = self.sessions.get_mut(&leader).filter(|one| one.due.is_none()) else {
+            return;
+        };
+        let acknowledgements = session.take_acknowledgements();
+        let has_acknowledgements = !acknowledgements.is_empty();
+        let connection = session.connection.clone();
+        let epoch = if is_last { CLOSE } else { session.epoch };
+        session.count_request();
+        if is_last {
+            self.sessions.remove(&leader);
+        }
+
+        let Some(connection) = connection else { return };
+        let error = match connection.call(&self.acknowledge_request(epoch, acknowledgements)).await
+        {
+            Ok(response) => {
+                let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+                let mut codes = partitions.map(|one| one.error_code).chain([response.error_code]);
+                codes.find(|code| code.is_some()).map(|code| code.to_string())
+            }
+            Err(error) => Some(error.to_string()),
+        };
+        if let (Some(error), true) = (error, has_acknowledgements) {
+            self.report_lost_acknowledgements(&error);
         }
     }
 
-    fn closing_request(&self, acknowledgements: BTreeMap<i32, Runs>) -> ShareAcknowledgeRequest {
+    fn acknowledge_request(
+        &self,
+        epoch: i32,
+        acknowledgements: BTreeMap<i32, Runs>,
+    ) -> ShareAcknowledgeRequest {
         let batch = |run: AcknowledgementBatch| share_acknowledge::AcknowledgementBatch {
             first_offset: run.first_offset,
             last_offset: run.last_offset,
@@ -227,7 +254,7 @@ impl ShareConsumer {
             ..Default::default()
         };
 
-        let acknowledgements = acknowledgements.into_iter().filter(|(_, runs)| !runs.is_empty());
+        let acknowledgements = acknowledgements.into_iter();
         let partitions = acknowledgements.map(|(partition_index, runs)| AcknowledgePartition {
             partition_index,
             acknowledgement_batches: runs.into_iter().map(batch).collect(),
@@ -241,20 +268,20 @@ impl ShareConsumer {
         ShareAcknowledgeRequest {
             group_id: Some(self.options.group.clone()),
             member_id: Some(self.member_id.clone()),
-            share_session_epoch: CLOSE,
+            share_session_epoch: epoch,
             topics: Vec::from_iter((!topic.partitions.is_empty()).then_some(topic)),
             ..Default::default()
         }
     }
 
-    fn report_lost_acknowledgements(&mut self, error: &str) {
+    fn report_lost_acknowledgements(&self, error: &str) {
         let line = format!(
             "Acknowledgements have failed, and the group may get their records again: {error}"
         );
-        warn_once!(&mut self.reported, line);
+        self.cluster.warn(line);
     }
 
-    async fn send_heartbeat(&mut self) -> Result<ShareGroupHeartbeatResponse, GroupError> {
+    fn send_heartbeat(&self) -> impl Future<Output = HeartbeatAnswer> + use<> {
         let request = ShareGroupHeartbeatRequest {
             group_id: self.options.group.clone(),
             member_id: self.member_id.clone(),
@@ -263,17 +290,30 @@ impl ShareConsumer {
             subscribed_topic_names: Some(vec![self.options.topic.clone()]),
             ..Default::default()
         };
-        call_coordinator(&mut self.coordinators, &self.options.group, &request).await
+        let cluster = self.cluster.without_retries();
+        async move { call_coordinator(&cluster, &request.group_id, &request).await }
     }
 
-    async fn heartbeat(&mut self) -> Result<(), ConsumerError> {
-        let answer = self.send_heartbeat().await;
-        self.next_heartbeat = Instant::now() + BACKOFF;
+    /// Returns the time after which to call it again, unless an answer comes first.
+    fn begin_due_heartbeat(&mut self) -> Duration {
+        let pause = self.next_heartbeat.saturating_duration_since(Instant::now());
+        if !pause.is_zero() {
+            return pause;
+        }
+        // The first lookup may create the topic, or find that it is forbidden.
+        if self.heartbeat.is_empty() && !self.leaders.topics().is_empty() {
+            self.heartbeat.spawn(self.send_heartbeat());
+        }
+        Duration::MAX
+    }
+
+    fn on_heartbeat(&mut self, answer: HeartbeatAnswer) -> Result<(), ConsumerError> {
+        self.next_heartbeat = Instant::now() + self.cluster.backoff.first;
         let answer = match answer {
             Ok(answer) => answer,
             Err(error) if error.is_retriable() => {
                 if matches!(error, GroupError::Call(_)) {
-                    warn_once!(&mut self.reported, error.to_string());
+                    self.cluster.warn(error);
                 }
                 return Ok(());
             }
@@ -308,67 +348,41 @@ impl ShareConsumer {
         Ok(())
     }
 
-    async fn look_up_leaders(&mut self) -> Result<(), ConsumerError> {
-        let name = self.options.topic.clone();
-        let metadata = self.cluster.fetch_metadata_or_create(&[&name]).await;
-        self.next_lookup = Some(Instant::now() + BACKOFF);
-        let topic = match metadata {
-            Ok(metadata) => metadata.topics.into_iter().next().unwrap_or_default(),
-            Err(error) => {
-                warn_once!(&mut self.reported, error.to_string());
-                return Ok(());
-            }
-        };
-
-        match topic.error_code {
-            ErrorCode::NONE => {}
-            error if may_come(error) => {
-                warn_once!(&mut self.reported, self.cluster.explain_missing_topic(&name, error));
-                return Ok(());
-            }
-            error => return Err(ConsumerError::Topic { topic: name, error }),
+    fn on_metadata(&mut self) -> Result<(), ConsumerError> {
+        let Some(topic) = self.leaders.topics().get(&self.options.topic) else { return Ok(()) };
+        if let Some(error) = topic.refusal {
+            return Err(ConsumerError::Topic { topic: self.options.topic.clone(), error });
         }
 
-        if topic.topic_id != self.topic_id {
+        if !topic.partitions.is_empty() && topic.id != self.topic_id {
             // The sessions are about a topic that was deleted.
             self.sessions = BTreeMap::new();
             self.running = JoinSet::new();
-            self.topic_id = topic.topic_id;
+            self.topic_id = topic.id;
         }
-
-        let led = topic.partitions.iter().filter(|one| one.leader_id >= 0);
-        self.leaders = led.map(|one| (one.partition_index, one.leader_id)).collect();
-        self.next_lookup = None;
         Ok(())
-    }
-
-    fn schedule_lookup(&mut self) {
-        self.next_lookup.get_or_insert_with(|| Instant::now() + BACKOFF);
     }
 
     /// Sends a fetch to each idle leader that has an assigned partition, or whose session has to change.
     fn send_fetches(&mut self, limit: Option<i32>) {
         let mut wanted: BTreeMap<i32, BTreeSet<i32>> = BTreeMap::new();
-        let mut has_leaderless = false;
         for (topic_id, index) in &self.assigned {
-            match self.leaders.get(index) {
-                Some(leader) if *topic_id == self.topic_id => {
-                    wanted.entry(*leader).or_default().insert(*index);
-                }
-                _ => has_leaderless = true,
+            let Some(leader) = self.leaders.find(&self.options.topic, *index) else { continue };
+            if *topic_id != self.topic_id {
+                self.leaders.doubt(&self.options.topic, *index, leader.id);
+                continue;
+            }
+
+            wanted.entry(leader.id).or_default().insert(*index);
+            if let Some(due) = self.sessions.entry(leader.id).or_default().due {
+                self.leaders.await_answer(due);
             }
         }
 
-        if has_leaderless {
-            self.schedule_lookup();
-        }
-
-        for leader in wanted.keys() {
-            self.sessions.entry(*leader).or_default();
-        }
-
         let options = &self.options;
-        for (&leader, session) in self.sessions.iter_mut().filter(|(_, session)| !session.is_busy) {
+        for (&leader, session) in
+            self.sessions.iter_mut().filter(|(_, session)| session.due.is_none())
+        {
             let wanted = wanted.remove(&leader).unwrap_or_default();
             if wanted.is_empty()
                 && session.partitions.is_empty()
@@ -389,18 +403,18 @@ impl ShareConsumer {
             };
 
             let open = session.connection.clone();
-            let reached = self.cluster.start_connect(leader);
+            let cluster = self.cluster.clone();
+            let wait = options.fetch.max_wait();
+            session.due = Some(Instant::now() + wait);
             self.running.spawn(async move {
                 let answered = async {
                     let connection = match open {
                         Some(connection) => connection,
-                        None => reached.await?,
+                        None => cluster.open_broker(leader).await?,
                     };
                     if limit.is_some() && connection.version_of::<ShareFetchRequest>()? >= 2 {
                         request.share_acquire_mode = RECORD_LIMIT;
                     }
-                    let wait =
-                        Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
                     let response = connection.with_extra_timeout(wait).call(&request).await?;
                     Ok((connection, response))
                 };
@@ -435,8 +449,10 @@ impl ShareConsumer {
 
         let session = self.sessions.entry(leader).or_default();
         session.connection = Some(connection);
-        session.epoch = session.epoch.checked_add(1).unwrap_or(1);
-        session.is_busy = false;
+        session.count_request();
+        session.due = None;
+        session.awaits_confirmation = false;
+        self.source = leader;
 
         for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
             if data.acknowledge_error_code.is_some() {
@@ -445,10 +461,9 @@ impl ShareConsumer {
 
             match data.error_code {
                 ErrorCode::NONE if data.acquired_records.is_empty() => {}
-                ErrorCode::NONE => self.buffered.push_back((leader, data)),
-                error if error.is_retriable() || error == ErrorCode::UNKNOWN_SERVER_ERROR => {
-                    self.leaders.remove(&data.partition_index);
-                    self.schedule_lookup();
+                ErrorCode::NONE => self.buffered.push_back(data),
+                error if is_passing(error) => {
+                    self.leaders.doubt(&self.options.topic, data.partition_index, leader);
                 }
                 error => {
                     let topic = self.options.topic.clone();
@@ -463,19 +478,33 @@ impl ShareConsumer {
     /// The leader's partitions get a new session after the next lookup.
     fn drop_session(&mut self, leader: i32, why: &str) {
         self.sessions.remove(&leader);
-        self.leaders.retain(|_, id| *id != leader);
-        self.schedule_lookup();
+        for (_, index) in &self.assigned {
+            self.leaders.doubt(&self.options.topic, *index, leader);
+        }
         let line = format!(
             "The share session with broker {leader} has ended, and the group may get records again: {why}"
         );
-        warn_once!(&mut self.reported, line);
+        self.cluster.warn(line);
     }
 }
 
 impl Session {
+    fn count_request(&mut self) {
+        self.epoch = self.epoch.checked_add(1).unwrap_or(1);
+    }
+
+    /// Returns the acknowledgements by rising offset, as a broker wants them. Gaps are noted before the records around them.
+    fn take_acknowledgements(&mut self) -> BTreeMap<i32, Runs> {
+        let mut taken = std::mem::take(&mut self.acknowledgements);
+        taken.retain(|_, runs| !runs.is_empty());
+        taken.values_mut().for_each(|runs| runs.sort_by_key(|run| run.first_offset));
+        taken
+    }
+
     /// The session's part of the next fetch, after which it has the partitions `wanted`.
     fn next_request(&mut self, topic_id: Uuid, wanted: BTreeSet<i32>) -> ShareFetchRequest {
-        let mut named = std::mem::take(&mut self.acknowledgements);
+        let mut named = self.take_acknowledgements();
+        self.awaits_confirmation = !named.is_empty();
         self.partitions.extend(named.keys());
         let forgotten = ForgottenTopic {
             topic_id,
@@ -492,7 +521,6 @@ impl Session {
         });
         let topic = FetchTopic { topic_id, partitions: partitions.collect(), ..Default::default() };
         self.partitions = wanted;
-        self.is_busy = true;
         ShareFetchRequest {
             share_session_epoch: self.epoch,
             topics: Vec::from_iter((!topic.partitions.is_empty()).then_some(topic)),
@@ -504,7 +532,7 @@ impl Session {
     }
 }
 
-/// Adds the offsets from `first_offset` to `last_offset`, which follow those in `runs`.
+/// Adds the offsets from `first_offset` to `last_offset`.
 fn push_run(runs: &mut Runs, first_offset: i64, last_offset: i64, outcome: i8) {
     match runs.last_mut() {
         _ if first_offset > last_offset => {}
@@ -525,7 +553,7 @@ fn deliver(
     options: &ShareOptions,
     data: &PartitionData,
     runs: &mut Runs,
-    each: &mut impl FnMut(Delivered<'_>) -> (Option<Acknowledgement>, ControlFlow<()>),
+    each: &mut impl FnMut(Delivered<'_>) -> ControlFlow<()>,
 ) -> Result<ControlFlow<()>, RecordsError> {
     let mut ranges: VecDeque<_> = data.acquired_records.iter().cloned().collect();
     ranges.make_contiguous().sort_by_key(|range| range.first_offset);
@@ -558,17 +586,13 @@ fn deliver(
 
             push_run(runs, range.first_offset, offset - 1, GAP);
             range.first_offset = offset + 1;
-            let (outcome, flow) = each(Delivered {
+            let flow = each(Delivered {
                 topic: &options.topic,
                 partition: data.partition_index,
                 timestamp_type: (batch.header.magic > 0).then_some(batch.header.timestamp_type()),
                 delivery_count: Some(range.delivery_count),
                 record,
             });
-
-            if let Some(outcome) = outcome {
-                push_run(runs, offset, offset, outcome as i8);
-            }
 
             if flow.is_break() {
                 return Ok(flow);

@@ -52,7 +52,8 @@ fn lock() -> MutexGuard<'static, State> {
 /// with the advice, and end the process at once with 128 plus their number. Call it once.
 pub fn start(advice: &str) -> io::Result<()> {
     set_advice(advice);
-    let mut interrupt = Interrupt::listen()?;
+    // A blocked terminal must not hold up the end.
+    let mut interrupt = Interrupt::listen(Duration::from_millis(800))?;
     let runtime = Builder::new_current_thread().enable_time().build()?;
     std::thread::spawn(move || {
         if let Err(code) = runtime.block_on(interrupt.run_until_signal(draw_forever())) {

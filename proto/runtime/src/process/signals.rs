@@ -9,8 +9,8 @@ use std::time::Duration;
 use nix::libc::{SIGHUP, SIGINT, SIGTERM};
 use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
 
 /// Waits for the signal to stop.
 #[derive(Debug)]
@@ -43,52 +43,77 @@ impl StopSignals {
     }
 }
 
-/// Time that a tool has to finish its work after a signal.
-const CLOSING: Duration = Duration::from_millis(500);
-/// Time after which a tool ends even if a missing server or a blocked terminal holds it up: the
-/// process ends.
-const END: Duration = Duration::from_millis(800);
+/// `timeout` signals its command twice, so only a Ctrl-C after this time is a person's wish not to wait.
+const MOMENT: Duration = Duration::from_secs(1);
 
-/// The end of a tool by a signal, within a second.
+/// The end of a tool by a signal. It has the exit code and the time of the first one.
 #[derive(Debug)]
-pub struct Interrupt(oneshot::Receiver<i32>);
+pub struct Interrupt(watch::Receiver<Option<(i32, Instant)>>);
 
 impl Interrupt {
-    /// Begins to listen, on a thread of its own.
-    pub fn listen() -> io::Result<Self> {
-        let runtime = Builder::new_current_thread().enable_io().build()?;
+    /// Begins to listen, on a thread of its own. That thread ends the process `limit` after a signal, or at a later Ctrl-C.
+    pub fn listen(limit: Duration) -> io::Result<Self> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
         let mut signals = {
             let _inside = runtime.enter();
             StopSignals::listen()?
         };
-        let (tell, told) = oneshot::channel();
-        std::thread::spawn(move || {
+
+        let (tell, told) = watch::channel(None);
+        let wait_for_end = async move {
             let code = 128
-                + match runtime.block_on(signals.wait()) {
+                + match signals.wait().await {
                     "SIGINT" => SIGINT,
                     "SIGHUP" => SIGHUP,
                     _ => SIGTERM,
                 };
-            let _ = tell.send(code);
-            std::thread::sleep(END);
-            std::process::exit(code);
-        });
+            let first = Instant::now();
+            tell.send_replace(Some((code, first)));
+
+            let later_ctrl_c =
+                async { while signals.wait().await != "SIGINT" || first.elapsed() < MOMENT {} };
+            let _ = timeout(limit, later_ctrl_c).await;
+            code
+        };
+        std::thread::spawn(move || std::process::exit(runtime.block_on(wait_for_end)));
         Ok(Self(told))
+    }
+
+    /// Returns the exit code, if a signal has come.
+    pub fn code(&self) -> Option<i32> {
+        self.0.borrow().map(|(code, _)| code)
+    }
+
+    /// Returns what is left of a time that begins with the signal.
+    pub fn left_of(&self, time: Duration) -> Duration {
+        self.0.borrow().map_or(time, |(_, at)| time.saturating_sub(at.elapsed()))
+    }
+
+    async fn wait(&mut self) -> Option<i32> {
+        self.0.wait_for(Option::is_some).await.ok()?.map(|(code, _)| code)
     }
 
     /// Carries the work out. An error is the exit code of a signal that came first.
     pub async fn run_until_signal<T>(&mut self, work: impl Future<Output = T>) -> Result<T, i32> {
         tokio::select! {
             done = work => Ok(done),
-            Ok(code) = &mut self.0 => Err(code),
+            Some(code) = self.wait() => Err(code),
         }
     }
 
-    /// Does what belongs to an end in good order; after a signal, as far as there is time.
-    pub async fn close(ended: Option<i32>, work: impl Future<Output = ()>) {
-        match ended {
-            None => work.await,
-            Some(_) => drop(timeout(CLOSING, work).await),
+    /// Waits for work that belongs to an end in good order. After a signal and a second, it says what is `awaited`.
+    pub async fn finish<T>(&mut self, awaited: &str, work: impl Future<Output = T>) -> T {
+        let explain = async {
+            self.wait().await;
+            sleep(MOMENT).await;
+            // Standard error may be the very pipe or terminal that is stalled, and must not block the work.
+            let line = format!("Waiting for {awaited}. Ctrl-C ends the tool at once.\n");
+            std::thread::spawn(move || nix::unistd::write(io::stderr(), line.as_bytes()));
+            std::future::pending().await
+        };
+        tokio::select! {
+            done = work => done,
+            never = explain => never,
         }
     }
 }

@@ -6,7 +6,7 @@ use broker_common::extensions::Extension;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResponse;
 use proto_client::kafka_client::admin::WithLogs;
-use proto_client::kafka_client::{CallError, Cluster};
+use proto_client::kafka_client::{CallError, Cluster, Target};
 use proto_status::findings::damage::{Action, DirStatus, Preview, Question};
 
 use crate::errors::Failure;
@@ -49,7 +49,7 @@ pub struct Survey {
 impl Survey {
     /// Lists the damage on the `named` brokers, or on all if the set is empty.
     pub async fn begin(
-        mut cluster: Cluster,
+        cluster: Cluster,
         named: BTreeSet<i32>,
         topics: BTreeSet<String>,
         partition: Option<i32>,
@@ -76,13 +76,12 @@ impl Survey {
         let mut answers = BTreeMap::new();
         let mut unknown_topics = question.topics.clone();
         for id in brokers {
-            let answer =
-                call(&mut cluster, id, WithLogs::All, &question).await.and_then(|response| {
-                    for topic in response.results.iter().flat_map(|dir| &dir.topics) {
-                        unknown_topics.remove(&*topic.name);
-                    }
-                    read_answer(&response)
-                });
+            let answer = call(&cluster, id, WithLogs::All, &question).await.and_then(|response| {
+                for topic in response.results.iter().flat_map(|dir| &dir.topics) {
+                    unknown_topics.remove(&*topic.name);
+                }
+                read_answer(&response)
+            });
             match answer {
                 Ok(answer) => drop(answers.insert(id, answer)),
                 Err(reason) => drop(unanswered.insert(id, reason)),
@@ -120,7 +119,7 @@ impl Survey {
 
         let question = Question { action, topics, partition: self.partition, preview };
         for id in std::mem::take(&mut self.answers).into_keys() {
-            let response = call(&mut self.cluster, id, WithLogs::None, &question).await;
+            let response = call(&self.cluster, id, WithLogs::None, &question).await;
             match response.and_then(|response| read_answer(&response)) {
                 Ok(answer) => drop(self.answers.insert(id, answer)),
                 Err(reason) => drop(self.unanswered.insert(id, reason)),
@@ -137,12 +136,12 @@ impl Survey {
 }
 
 async fn call(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     id: i32,
     logs: WithLogs,
     question: &Question,
 ) -> Result<DescribeLogDirsResponse, Unanswered> {
-    let broker = cluster.connect_broker(id).await?;
+    let broker = cluster.connect(Target::Broker(id)).await?;
     let tags = Extension::Scrub.to_tags(&[question.to_json()]);
     let response = broker.describe_log_dirs(logs, tags).await?;
 

@@ -63,17 +63,14 @@ fn is_share_group(group: &ListedGroup) -> bool {
     group.group_type.eq_ignore_ascii_case("share")
 }
 
-async fn share_groups(
-    cluster: &mut Cluster,
-    states: &[String],
-) -> Result<Vec<ListedGroup>, Failure> {
+async fn share_groups(cluster: &Cluster, states: &[String]) -> Result<Vec<ListedGroup>, Failure> {
     let mut groups = list_all_groups(cluster, states, &[]).await?;
     groups.retain(is_share_group);
     Ok(groups)
 }
 
 async fn selected_groups(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     options: &Options,
 ) -> Result<BTreeSet<String>, Failure> {
     if !options.all_groups {
@@ -83,7 +80,7 @@ async fn selected_groups(
     Ok(all.map(|group| group.group_id.to_string()).collect())
 }
 
-async fn list(cluster: &mut Cluster, options: &Options) -> Result<i32, Failure> {
+async fn list(cluster: &Cluster, options: &Options) -> Result<i32, Failure> {
     let groups = share_groups(cluster, &options.states().map_err(Failure)?).await?;
     if options.state.is_none() {
         groups.iter().for_each(|group| println!("{}", group.group_id));
@@ -95,7 +92,7 @@ async fn list(cluster: &mut Cluster, options: &Options) -> Result<i32, Failure> 
     Ok(0)
 }
 
-async fn describe(cluster: &mut Cluster, options: &Options) -> Result<i32, Failure> {
+async fn describe(cluster: &Cluster, options: &Options) -> Result<i32, Failure> {
     let mut code = 0;
     for id in selected_groups(cluster, options).await? {
         let Some(group) = requests::describe(cluster, &id).await? else {
@@ -122,7 +119,7 @@ async fn describe(cluster: &mut Cluster, options: &Options) -> Result<i32, Failu
     Ok(code)
 }
 
-async fn print_offsets(cluster: &mut Cluster, group: &str, verbose: bool) -> Result<(), Failure> {
+async fn print_offsets(cluster: &Cluster, group: &str, verbose: bool) -> Result<(), Failure> {
     let offsets = requests::offsets(cluster, group).await?;
     if offsets.is_empty() {
         println!("\nShare group '{group}' has no offset information.");
@@ -204,7 +201,7 @@ fn print_members(group: &DescribedGroup, verbose: bool) {
     print!("{}", format_table(columns, rows));
 }
 
-async fn delete(cluster: &mut Cluster, options: &Options) -> Result<i32, Failure> {
+async fn delete(cluster: &Cluster, options: &Options) -> Result<i32, Failure> {
     // DeleteGroups deletes a group of any kind.
     let known = list_all_groups(cluster, &[], &[]).await?;
     let mut deleted = Vec::new();
@@ -247,7 +244,7 @@ async fn delete(cluster: &mut Cluster, options: &Options) -> Result<i32, Failure
 }
 
 async fn plan_offsets(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     options: &Options,
     group: &str,
 ) -> Result<Offsets, Failure> {
@@ -281,11 +278,7 @@ async fn plan_offsets(
     }
 }
 
-async fn reset_offsets(
-    cluster: &mut Cluster,
-    options: &Options,
-    group: &str,
-) -> Result<i32, Failure> {
+async fn reset_offsets(cluster: &Cluster, options: &Options, group: &str) -> Result<i32, Failure> {
     let described = requests::describe(cluster, group).await?;
     if described.is_some_and(|group| !group.members.is_empty()) {
         return Ok(on_standard_error(&format!("Share group '{group}' is not empty.")));
@@ -315,11 +308,7 @@ async fn reset_offsets(
     Ok(0)
 }
 
-async fn delete_offsets(
-    cluster: &mut Cluster,
-    topics: &[String],
-    group: &str,
-) -> Result<i32, Failure> {
+async fn delete_offsets(cluster: &Cluster, topics: &[String], group: &str) -> Result<i32, Failure> {
     let results = requests::delete_offsets(cluster, group, topics).await?;
     let code = i32::from(results.values().any(Result::is_err));
     let rows = results.into_iter().map(|(topic, result)| match result {

@@ -16,7 +16,7 @@ use proto_client::kafka_client::offsets::TopicPartition;
 
 /// Returns `None` if there is no share group of this name.
 pub(super) async fn describe(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     group: &str,
 ) -> Result<Option<DescribedGroup>, Failure> {
     let request = ShareGroupDescribeRequest { group_ids: vec![group.into()], ..Default::default() };
@@ -32,7 +32,7 @@ pub(super) async fn describe(
 }
 
 pub(super) async fn offsets(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     group: &str,
 ) -> Result<BTreeMap<TopicPartition, ResponsePartition>, Failure> {
     let request = DescribeShareGroupOffsetsRequest {
@@ -57,7 +57,7 @@ pub(super) async fn offsets(
 
 /// Returns the result for each topic.
 pub(super) async fn delete_offsets(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     group: &str,
     topics: &[String],
 ) -> Result<BTreeMap<String, Result<(), String>>, Failure> {

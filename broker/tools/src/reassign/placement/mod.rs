@@ -125,7 +125,7 @@ pub(crate) async fn place(cluster: Cluster, placement: Placement) -> Result<(), 
     };
 
     if let Some(throttle) = run.throttle.filter(Throttle::is_set) {
-        let removed = throttle.remove(&mut run.cluster, &run.placement.goal).await;
+        let removed = throttle.remove(&run.cluster, &run.placement.goal).await;
         if removed.is_err() {
             println!("The throttle is still set. The same command removes it at its end.");
         }
@@ -209,7 +209,7 @@ impl Run {
             return Ok(());
         };
 
-        let deletions = list_deletions(&mut self.cluster).await?.unwrap_or_default();
+        let deletions = list_deletions(&self.cluster).await?.unwrap_or_default();
         let replicas = snapshot.partitions.values().flat_map(|one| &one.replicas);
         let replicas = replicas.chain(deletions.values().flatten());
         let known: BTreeSet<i32> = replicas.chain(snapshot.brokers.keys()).copied().collect();
@@ -221,8 +221,8 @@ impl Run {
         let throttle = if self.placement.executes { self.throttle.as_ref() } else { None };
         if let Some(throttle) = throttle {
             let goal = &self.placement.goal;
-            if !throttled_topics(&mut self.cluster, snapshot, goal).await?.is_empty() {
-                throttle.remove(&mut self.cluster, goal).await?;
+            if !throttled_topics(&self.cluster, snapshot, goal).await?.is_empty() {
+                throttle.remove(&self.cluster, goal).await?;
             }
         }
 
@@ -235,10 +235,10 @@ impl Run {
     /// Metadata shows the start and the end of a reassignment later than the controller's list. It has the old and the
     /// new replicas in between, which a plan must not take for the partition's own.
     async fn settled_snapshot(&mut self) -> Result<Snapshot, Stop> {
-        let mut first = fetch_snapshot(&mut self.cluster, None).await?;
+        let mut first = fetch_snapshot(&self.cluster, None).await?;
         loop {
             sleep(MIN_POLL_INTERVAL).await;
-            let second = fetch_snapshot(&mut self.cluster, None).await?;
+            let second = fetch_snapshot(&self.cluster, None).await?;
             let is_settled = second.partitions.iter().all(|(name, now)| {
                 let before = first.partitions.get(name);
                 !self.placement.goal.covers(&name.topic)
@@ -267,7 +267,7 @@ impl Run {
         }
 
         for (id, rack) in &snapshot.brokers {
-            let logs = fetch_logs(&mut self.cluster, *id).await?;
+            let logs = fetch_logs(&self.cluster, *id).await?;
             for (name, bytes) in logs.sizes() {
                 if let Some(partition) = layout.partitions.get_mut(&name) {
                     partition.bytes = partition.bytes.max(bytes);
@@ -276,7 +276,7 @@ impl Run {
 
             let name = id.to_string();
             let configs =
-                fetch_configs(&mut self.cluster, Resource::Broker, &[&name], &[BROKER_MIN_FREE])
+                fetch_configs(&self.cluster, Resource::Broker, &[&name], &[BROKER_MIN_FREE])
                     .await?;
             let min_free =
                 configs.get(&name).and_then(|keys| keys.get(BROKER_MIN_FREE)?.parse().ok());
@@ -290,7 +290,7 @@ impl Run {
         if let Goal::Factor { topics, .. } = &self.placement.goal {
             let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
             let configs =
-                fetch_configs(&mut self.cluster, Resource::Topic, &topics, &[MIN_IN_SYNC]).await?;
+                fetch_configs(&self.cluster, Resource::Topic, &topics, &[MIN_IN_SYNC]).await?;
             let minimums = configs
                 .into_iter()
                 .filter_map(|(topic, keys)| Some((topic, keys.get(MIN_IN_SYNC)?.parse().ok()?)));
@@ -310,7 +310,7 @@ impl Run {
             let mut moves =
                 planned_moves(&snapshot.reassignments, &Replicas::new(), &Replicas::new());
             moves.retain(|name, _| awaited.contains_key(name));
-            throttle.set(&mut self.cluster, snapshot, moves).await?;
+            throttle.set(&self.cluster, snapshot, moves).await?;
         }
 
         self.moving = awaited;
@@ -336,7 +336,7 @@ impl Run {
 
     async fn begin(&mut self, batch: &[Change]) -> Result<(), Stop> {
         let topics = batch.iter().map(|one| &*one.partition.topic).collect();
-        let snapshot = fetch_snapshot(&mut self.cluster, Some(&topics)).await?;
+        let snapshot = fetch_snapshot(&self.cluster, Some(&topics)).await?;
         let mut current = Replicas::new();
         let mut proposed = Replicas::new();
         for Change { partition, from, to, .. } in batch {
@@ -355,11 +355,11 @@ impl Run {
         if let Some(throttle) = &mut self.throttle {
             let mut moves = planned_moves(&snapshot.reassignments, &proposed, &current);
             moves.retain(|name, _| topics.contains(&*name.topic));
-            throttle.set(&mut self.cluster, &snapshot, moves).await?;
+            throttle.set(&self.cluster, &snapshot, moves).await?;
         }
 
         let targets = proposed.iter().map(|(name, to)| (name, Some(to.clone())));
-        let refused = send_reassignments(&mut self.cluster, targets).await?;
+        let refused = send_reassignments(&self.cluster, targets).await?;
         proposed.retain(|name, _| refused.iter().all(|(other, ..)| other != name));
         self.moving = proposed;
         match refused.into_iter().next() {
@@ -377,7 +377,7 @@ impl Run {
             sleep(interval).await;
             interval = (interval + interval / 2).min(MAX_POLL_INTERVAL);
             let topics = self.moving.keys().map(|name| &*name.topic).collect();
-            let snapshot = fetch_snapshot(&mut self.cluster, Some(&topics)).await?;
+            let snapshot = fetch_snapshot(&self.cluster, Some(&topics)).await?;
             self.failing_since = None;
 
             // A deleted topic needs no move.
@@ -435,7 +435,7 @@ impl Run {
     async fn measure_copies(&mut self, snapshot: &Snapshot) -> Result<(u64, u64), AdminError> {
         let mut sizes = BTreeMap::new();
         for id in snapshot.brokers.keys() {
-            let logs = fetch_logs(&mut self.cluster, *id).await?;
+            let logs = fetch_logs(&self.cluster, *id).await?;
             sizes.extend(logs.sizes().map(|(name, bytes)| ((name, *id), bytes)));
         }
 
@@ -480,8 +480,8 @@ impl Run {
         self.elect_leaders(snapshot).await?;
         let goal = &self.placement.goal;
         match &self.throttle {
-            Some(throttle) => throttle.remove(&mut self.cluster, goal).await?,
-            None => report_leftovers(&mut self.cluster, snapshot, goal).await,
+            Some(throttle) => throttle.remove(&self.cluster, goal).await?,
+            None => report_leftovers(&self.cluster, snapshot, goal).await,
         }
 
         self.throttle = None;
@@ -528,7 +528,7 @@ impl Run {
             return Ok(());
         }
 
-        let failed = elect_preferred(&mut self.cluster, &others).await?;
+        let failed = elect_preferred(&self.cluster, &others).await?;
         let elected = others.len().saturating_sub(failed.len());
         println!("Elected the preferred leader of {}.", format_count(elected, "partition"));
         if !failed.is_empty() {
@@ -547,7 +547,7 @@ impl Run {
         };
 
         let is_away = |id: &i32| !snapshot.brokers.contains_key(id);
-        let Some(mut deletions) = list_deletions(&mut self.cluster).await? else {
+        let Some(mut deletions) = list_deletions(&self.cluster).await? else {
             if drained.iter().any(is_away) {
                 println!(
                     "This controller does not report deleted topics, which may still wait for a drained broker. zkCli.sh ls \
@@ -578,7 +578,7 @@ impl Run {
             return Ok(());
         }
 
-        let logs = fetch_logs(&mut self.cluster, id).await?;
+        let logs = fetch_logs(&self.cluster, id).await?;
         let unknown = logs.sizes().filter(|(name, _)| !snapshot.partitions.contains_key(name));
         let unknown: Vec<String> = unknown.map(|(name, _)| name.to_string()).collect();
         if !unknown.is_empty() {

@@ -10,8 +10,8 @@ use proto::kafka::messages::list_partition_reassignments::ListPartitionReassignm
 use proto::kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use proto::kafka::types::Tags;
 use proto::kafka::{ErrorCode, Str};
-use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::admin::{AdminError, Keys, Resource, election_request};
+use proto_client::kafka_client::{Cluster, Target};
 use proto_runtime::process::disk_space::Volume;
 
 use crate::reassign::Changes;
@@ -94,7 +94,7 @@ pub(super) type Configs = BTreeMap<String, BTreeMap<String, String>>;
 
 /// Describes these topics, or all. The controller answers: another broker may have old metadata for any time.
 pub(super) async fn fetch_snapshot(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     topics: Option<&BTreeSet<&str>>,
 ) -> Result<Snapshot, AdminError> {
     let controller = cluster.fetch_metadata(Some(&[])).await?.controller_id;
@@ -112,7 +112,7 @@ pub(super) async fn fetch_snapshot(
         allow_auto_topic_creation: false,
         ..MetadataRequest::default()
     };
-    let metadata = cluster.connect_controller().await?.call(&request).await?;
+    let metadata = cluster.call(Target::Controller, &request).await?;
     let brokers: BTreeMap<i32, Option<String>> = metadata
         .brokers
         .iter()
@@ -140,14 +140,14 @@ pub(super) async fn fetch_snapshot(
 
 /// Returns the brokers of each topic that is being deleted, or `None` if the controller does not report them.
 pub(super) async fn list_deletions(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
 ) -> Result<Option<BTreeMap<String, Vec<i32>>>, AdminError> {
     let request = ListPartitionReassignmentsRequest {
         timeout_ms: TIMEOUT_MS,
         topics: Some(Vec::new()),
         unknown_tags: Extension::Deletions.to_tags(&[]),
     };
-    let response = cluster.connect_controller().await?.call(&request).await?;
+    let response = cluster.call(Target::Controller, &request).await?;
     response.error_code.check(response.error_message)?;
 
     let parse = |line: &str| {
@@ -158,7 +158,7 @@ pub(super) async fn list_deletions(
     Ok(text.map(|text| text.lines().filter_map(parse).collect()))
 }
 
-pub(super) async fn fetch_logs(cluster: &mut Cluster, broker: i32) -> Result<Logs, AdminError> {
+pub(super) async fn fetch_logs(cluster: &Cluster, broker: i32) -> Result<Logs, AdminError> {
     let mut dirs = cluster.describe_log_dirs(broker).await?;
     dirs.retain(|dir| dir.error_code == ErrorCode::NONE);
     Ok(Logs(dirs))
@@ -166,7 +166,7 @@ pub(super) async fn fetch_logs(cluster: &mut Cluster, broker: i32) -> Result<Log
 
 /// Returns the keys that are not empty, of several topics or of one broker. Leaves out topics that do not exist.
 pub(super) async fn fetch_configs(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     resource: Resource,
     names: &[&str],
     keys: &[&str],
@@ -191,7 +191,7 @@ pub(super) async fn fetch_configs(
 
 /// Changes keys of a topic or a broker. A topic that does not exist is no error.
 pub(super) async fn configure(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     resource: Resource,
     name: &str,
     changes: Changes,
@@ -206,12 +206,12 @@ pub(super) async fn configure(
 
 /// Elects the preferred leaders, and returns the partitions that keep another one.
 pub(super) async fn elect_preferred(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     partitions: &[&TopicPartition],
 ) -> Result<Vec<TopicPartition>, AdminError> {
     let partitions = partitions.iter().map(|one| (&*one.topic, one.partition));
     let request = election_request(PREFERRED, Some(partitions), TIMEOUT_MS);
-    let response = cluster.connect_controller().await?.call(&request).await?;
+    let response = cluster.call(Target::Controller, &request).await?;
     response.error_code.check(None)?;
 
     let mut failed = Vec::new();

@@ -37,7 +37,7 @@ impl Throttle {
     /// Limits the moves that copy a partition.
     pub(super) async fn set(
         &mut self,
-        cluster: &mut Cluster,
+        cluster: &Cluster,
         snapshot: &Snapshot,
         mut moves: BTreeMap<TopicPartition, Move>,
     ) -> Result<(), AdminError> {
@@ -72,11 +72,7 @@ impl Throttle {
     }
 
     /// Removes the throttle, also that of an interrupted command. Reassignments that still run keep theirs.
-    pub(super) async fn remove(
-        &self,
-        cluster: &mut Cluster,
-        goal: &Goal,
-    ) -> Result<(), AdminError> {
+    pub(super) async fn remove(&self, cluster: &Cluster, goal: &Goal) -> Result<(), AdminError> {
         let snapshot = fetch_snapshot(cluster, None).await?;
         let moving: BTreeSet<&str> =
             snapshot.reassignments.keys().map(|name| &*name.topic).collect();
@@ -103,7 +99,7 @@ impl Throttle {
 }
 
 pub(super) async fn throttled_topics(
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     snapshot: &Snapshot,
     goal: &Goal,
 ) -> Result<Vec<String>, AdminError> {
@@ -116,7 +112,7 @@ pub(super) async fn throttled_topics(
 }
 
 /// Names the throttles that a command without `--throttle` leaves. An operator may have set them on purpose.
-pub(super) async fn report_leftovers(cluster: &mut Cluster, snapshot: &Snapshot, goal: &Goal) {
+pub(super) async fn report_leftovers(cluster: &Cluster, snapshot: &Snapshot, goal: &Goal) {
     // The placement itself needs no right to describe the configuration.
     let topics = throttled_topics(cluster, snapshot, goal).await.unwrap_or_default();
     if !topics.is_empty() {

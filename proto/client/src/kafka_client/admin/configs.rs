@@ -11,7 +11,7 @@ use proto::kafka::messages::incremental_alter_configs::{
 use proto::kafka::types::Tags;
 
 use super::UNANSWERED;
-use crate::kafka_client::{CallError, Cluster, Connection};
+use crate::kafka_client::{CallError, Cluster, Target};
 
 /// Operations of IncrementalAlterConfigs.
 const SET: i8 = 0;
@@ -35,22 +35,18 @@ pub enum Keys<'a> {
     Only(&'a [&'a str]),
 }
 
-impl Cluster {
-    /// Only a broker itself describes or changes its keys.
-    async fn connect_owner(
-        &mut self,
-        resource: Resource,
-        name: &str,
-    ) -> Result<Connection, CallError> {
-        match (resource, name.parse()) {
-            (Resource::Broker | Resource::BrokerLogger, Ok(id)) => self.connect_broker(id).await,
-            _ => self.connect_any().await,
-        }
+/// Only a broker itself describes or changes its keys.
+fn owner_of(resource: Resource, name: &str) -> Target<'static> {
+    match (resource, name.parse()) {
+        (Resource::Broker | Resource::BrokerLogger, Ok(id)) => Target::Broker(id),
+        _ => Target::Any,
     }
+}
 
+impl Cluster {
     /// Describes several topics or groups, or one broker. Each result has its own error code.
     pub async fn describe_configs(
-        &mut self,
+        &self,
         resource: Resource,
         names: &[impl AsRef<str>],
         keys: Keys<'_>,
@@ -70,8 +66,8 @@ impl Cluster {
             include_synonyms: matches!(keys, Keys::WithSynonyms),
             ..Default::default()
         };
-        let owner = self.connect_owner(resource, names.first().map_or("", AsRef::as_ref)).await?;
-        let mut results = owner.call(&request).await?.results;
+        let owner = owner_of(resource, names.first().map_or("", AsRef::as_ref));
+        let mut results = self.call(owner, &request).await?.results;
 
         if let (Some(name), true) = (names.first(), results.is_empty()) {
             let resource_name = name.as_ref().into();
@@ -86,7 +82,7 @@ impl Cluster {
 
     /// Sets values, and deletes each key that has no value. The request carries `tags` if its version allows that.
     pub async fn alter_configs(
-        &mut self,
+        &self,
         resource: Resource,
         name: &str,
         changes: impl IntoIterator<Item = (impl Into<Str>, Option<String>)>,
@@ -108,12 +104,12 @@ impl Cluster {
             ..IncrementalAlterConfigsRequest::default()
         };
 
-        let owner = self.connect_owner(resource, name).await?;
-        if owner.version_of::<IncrementalAlterConfigsRequest>()? > 0 {
+        let owner = owner_of(resource, name);
+        if self.connect(owner).await?.version_of::<IncrementalAlterConfigsRequest>()? > 0 {
             request.unknown_tags = tags;
         }
 
-        let mut response = owner.call(&request).await?;
+        let mut response = self.call(owner, &request).await?;
         if response.responses.is_empty() {
             response.responses.push(AlterConfigsResourceResponse {
                 error_code: UNANSWERED,

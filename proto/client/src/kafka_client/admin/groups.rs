@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_share_group_offsets as alter;
 use proto::kafka::messages::consumer_group_describe::{self, ConsumerGroupDescribeRequest};
 use proto::kafka::messages::delete_groups::DeleteGroupsRequest;
@@ -12,47 +11,45 @@ use proto::kafka::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
+use proto::kafka::{ErrorCode, Request};
 
-use super::retry::{Patience, ask_for_offsets};
 use super::{AdminError, UNANSWERED};
-use crate::kafka_client::failover::Failover;
 use crate::kafka_client::offsets::{
-    Committer, TopicPartition, commit, fetch_committed, group_by_topic,
+    Committer, TopicPartition, commit, fetch_committed, group_by_topic, list_offsets,
 };
-use crate::kafka_client::{Cluster, Connection};
+use crate::kafka_client::{Cluster, Connection, Target};
 
 impl Cluster {
     /// Returns the groups of one broker that have these states and types. An empty list allows all.
     pub async fn list_groups(
         &self,
-        broker: &Connection,
+        broker: i32,
         states: &[String],
         types: &[String],
     ) -> Result<Vec<ListedGroup>, AdminError> {
-        let mut patience = Patience(self.retry_timeout);
-        loop {
-            let response = broker.list_groups(states, types).await?;
-            match response.error_code {
-                ErrorCode::NONE => return Ok(response.groups),
-                error if error.is_retriable() && patience.pause().await => {}
-                error => return Err(error.into()),
-            }
-        }
+        let ask = |broker: Connection| async move { broker.list_groups(states, types).await };
+        let response = self.repeat(Target::Broker(broker), ask, |r| Some(r.error_code)).await?;
+        response.error_code.check(None)?;
+        Ok(response.groups)
     }
 
     /// Connects to a group's coordinator. A refusal has only its code.
-    pub async fn connect_coordinator(&mut self, group: &str) -> Result<Connection, AdminError> {
-        let mut failover = Failover::default();
-        loop {
-            match self.find_coordinator(group, self.retry_timeout).await {
-                Ok(found) => return found.map_err(|refusal| refusal.code.into()),
-                Err(error) => failover.wait(self, error).await?,
-            }
-        }
+    pub async fn connect_coordinator(&self, group: &str) -> Result<Connection, AdminError> {
+        Ok(self.connect(Target::Group(group)).await?)
+    }
+
+    /// Sends a request to a group's coordinator, and again while the answer's `error` is retriable.
+    pub async fn call_coordinator<R: Request>(
+        &self,
+        group: &str,
+        request: &R,
+        error: fn(&R::Response) -> Option<ErrorCode>,
+    ) -> Result<R::Response, AdminError> {
+        Ok(self.call_until(Target::Group(group), request, error).await?)
     }
 
     /// Returns the coordinator's entry for a group, which may have an error code.
-    pub async fn describe_group(&mut self, group: &str) -> Result<DescribedGroup, AdminError> {
+    pub async fn describe_group(&self, group: &str) -> Result<DescribedGroup, AdminError> {
         let request = DescribeGroupsRequest { groups: vec![group.into()], ..Default::default() };
         let response =
             self.call_coordinator(group, &request, |r| r.groups.first().map(|g| g.error_code));
@@ -61,7 +58,7 @@ impl Cluster {
 
     /// Describes a group with `group.protocol=consumer`. Returns `None` for any other group.
     pub async fn describe_incremental(
-        &mut self,
+        &self,
         group: &str,
     ) -> Result<Option<consumer_group_describe::DescribedGroup>, AdminError> {
         if self
@@ -95,25 +92,20 @@ impl Cluster {
 
     /// The leader epochs of a group's committed offsets.
     pub async fn committed_leader_epochs(
-        &mut self,
+        &self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, i32>, AdminError> {
         /// The last version that asks for one group.
         const VERSION: i16 = 7;
 
-        let request = OffsetFetchRequest {
+        let request = &OffsetFetchRequest {
             group_id: group.into(),
             topics: None,
             ..OffsetFetchRequest::default()
         };
-        let mut patience = Patience(self.retry_timeout);
-        let response = loop {
-            let coordinator = self.connect_coordinator(group).await?;
-            let response = coordinator.call_with_version(VERSION, &request).await?;
-            if !patience.should_retry(response.error_code).await {
-                break response;
-            }
-        };
+        let ask =
+            |broker: Connection| async move { broker.call_with_version(VERSION, request).await };
+        let response = self.repeat(Target::Group(group), ask, |r| Some(r.error_code)).await?;
 
         let epochs = response.topics.iter().flat_map(|topic| {
             topic
@@ -125,7 +117,7 @@ impl Cluster {
     }
 
     pub async fn committed_offsets(
-        &mut self,
+        &self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
         let mut offsets = self.stored_offsets(group).await?;
@@ -135,40 +127,24 @@ impl Cluster {
 
     /// Returns a group's offsets, including the negative ones that KafkaJS commits for a reset.
     pub async fn stored_offsets(
-        &mut self,
+        &self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
-        let mut patience = Patience(self.retry_timeout);
-        loop {
-            match fetch_committed(&self.connect_coordinator(group).await?, group, None, false)
-                .await?
-            {
-                Err(error) if patience.should_retry(error).await => {}
-                answer => return Ok(answer?),
-            }
-        }
+        Ok(fetch_committed(self, group, None, false).await??)
     }
 
     pub async fn commit_offsets(
-        &mut self,
+        &self,
         group: &str,
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), AdminError> {
-        let mut patience = Patience(self.retry_timeout);
-        loop {
-            let coordinator = self.connect_coordinator(group).await?;
-            let refused = commit(&coordinator, &Committer::non_member(group), offsets).await?;
-            match refused.into_iter().next() {
-                None => return Ok(()),
-                Some((_, error)) if patience.should_retry(error).await => {}
-                Some((_, error)) => return Err(error.into()),
-            }
-        }
+        let refused = commit(self, &Committer::non_member(group), offsets).await?;
+        refused.map_or(Ok(()), |(_, error)| Err(error.into()))
     }
 
     /// Sets the start offsets of a share group, and creates the group if necessary.
     pub async fn set_start_offsets(
-        &mut self,
+        &self,
         group: &str,
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), AdminError> {
@@ -196,35 +172,21 @@ impl Cluster {
 
     /// The offset of each partition at its time; an error where a leader gives none.
     pub async fn offsets_at(
-        &mut self,
+        &self,
         partitions: impl IntoIterator<Item = &TopicPartition>,
         time: i64,
     ) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
-        let mut wanted: BTreeMap<TopicPartition, i64> =
-            partitions.into_iter().map(|p| (p.clone(), time)).collect();
+        let times: BTreeMap<_, _> = partitions.into_iter().map(|p| (p.clone(), time)).collect();
+        let mut found = list_offsets(self, times.clone()).await?;
         let mut offsets = BTreeMap::new();
-        let mut patience = Patience(self.retry_timeout);
-        while !wanted.is_empty() {
-            let found = ask_for_offsets(self, &wanted).await?;
-            for (partition, offset) in found {
-                match offset {
-                    Ok(offset) => {
-                        wanted.remove(&partition);
-                        offsets.insert(partition, offset);
-                    }
-                    Err(error) if error.is_retriable() && !patience.0.is_zero() => {}
-                    Err(error) => return Err(error.into()),
-                }
-            }
-
-            if !wanted.is_empty() {
-                patience.pause().await;
-            }
+        for partition in times.into_keys() {
+            let offset = found.remove(&partition).ok_or(UNANSWERED)??;
+            offsets.insert(partition, offset);
         }
         Ok(offsets)
     }
 
-    pub async fn delete_group(&mut self, group: &str) -> Result<ErrorCode, AdminError> {
+    pub async fn delete_group(&self, group: &str) -> Result<ErrorCode, AdminError> {
         match self.connect_coordinator(group).await {
             Ok(_) => {}
             Err(AdminError::Refused(refusal)) => return Ok(refusal.code),
@@ -244,7 +206,7 @@ impl Cluster {
 
     /// Error of the whole, and of each partition.
     pub async fn delete_offsets(
-        &mut self,
+        &self,
         group: &str,
         partitions: &[TopicPartition],
     ) -> Result<(ErrorCode, BTreeMap<TopicPartition, ErrorCode>), AdminError> {

@@ -4,7 +4,6 @@
 mod broker;
 mod configs;
 mod groups;
-pub mod retry;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -28,7 +27,10 @@ pub enum AdminError {
 
 impl From<CallError> for AdminError {
     fn from(error: CallError) -> Self {
-        Self::Call(error)
+        match error {
+            CallError::NoCoordinator { refusal, .. } => refusal.code.into(),
+            error => Self::Call(error),
+        }
     }
 }
 

@@ -74,7 +74,7 @@ async fn answer_without_the_requested_entry_is_an_error() {
             tokio::spawn(serve(stream, port.into()));
         }
     });
-    let mut cluster = Cluster::new(vec![("127.0.0.1".into(), port)], Options::default());
+    let cluster = Cluster::new(vec![("127.0.0.1".into(), port)], Options::default());
 
     let created = cluster.create_topic(CreatableTopic::default(), 1000, false).await.unwrap();
     assert_eq!(created.error_code, UNANSWERED);

@@ -6,19 +6,18 @@ use proto::kafka::messages::create_topics::{
     CreatableTopic, CreatableTopicResult, CreateTopicsRequest,
 };
 use proto::kafka::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
-use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
+use proto::kafka::messages::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
 use proto::kafka::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
-use proto::kafka::types::Tags;
 use proto::kafka::{ErrorCode, Str};
 
-use super::{AdminError, UNANSWERED, WithLogs};
+use super::{AdminError, UNANSWERED};
 use crate::kafka_client::offsets::{TopicPartition, group_by_topic};
-use crate::kafka_client::{CallError, Cluster};
+use crate::kafka_client::{CallError, Cluster, Target};
 
 impl Cluster {
     /// The partitions of a topic.
     pub async fn list_partitions(
-        &mut self,
+        &self,
         topic: &str,
     ) -> Result<Result<Vec<TopicPartition>, ErrorCode>, CallError> {
         let metadata = self.fetch_metadata(Some(&[topic])).await?;
@@ -36,7 +35,7 @@ impl Cluster {
 
     /// Returns those of the topics that this user may not describe.
     pub async fn find_hidden(
-        &mut self,
+        &self,
         topics: &BTreeSet<impl AsRef<str>>,
     ) -> Result<BTreeSet<Str>, CallError> {
         let names: Vec<&str> = topics.iter().map(AsRef::as_ref).collect();
@@ -47,7 +46,7 @@ impl Cluster {
 
     /// Creates a topic, or only validates it. Returns the controller's entry for it, which may have an error code.
     pub async fn create_topic(
-        &mut self,
+        &self,
         topic: CreatableTopic,
         timeout_ms: i32,
         validate_only: bool,
@@ -68,13 +67,13 @@ impl Cluster {
 
     /// Returns a request that deletes topics, in the form that the controller reads.
     pub async fn deletion_request(
-        &mut self,
+        &self,
         topics: &[impl AsRef<str>],
         timeout_ms: i32,
     ) -> Result<DeleteTopicsRequest, CallError> {
         let mut request = DeleteTopicsRequest { timeout_ms, ..Default::default() };
         let names = topics.iter().map(|name| Str::from(name.as_ref()));
-        if self.connect_controller().await?.version_of::<DeleteTopicsRequest>()? >= 6 {
+        if self.connect(Target::Controller).await?.version_of::<DeleteTopicsRequest>()? >= 6 {
             let state = |name| DeleteTopicState { name: Some(name), ..Default::default() };
             request.topics = names.map(state).collect();
         } else {
@@ -85,11 +84,11 @@ impl Cluster {
 
     /// Returns the log directories of a broker, with all their logs.
     pub async fn describe_log_dirs(
-        &mut self,
+        &self,
         broker: i32,
     ) -> Result<Vec<DescribeLogDirsResult>, AdminError> {
-        let broker = self.connect_broker(broker).await?;
-        let response = broker.describe_log_dirs(WithLogs::All, Tags::default()).await?;
+        let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
+        let response = self.call(Target::Broker(broker), &request).await?;
         response.error_code.check(None)?;
         Ok(response.results)
     }

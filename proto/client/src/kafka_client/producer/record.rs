@@ -13,6 +13,11 @@ pub struct ProducerRecord {
 }
 
 impl ProducerRecord {
+    /// The bytes that it takes of `buffer.memory`.
+    pub(super) fn memory(&self) -> usize {
+        self.size() + size_of::<Self>()
+    }
+
     pub(super) fn size(&self) -> usize {
         let fields = [&self.key, &self.value];
         let headers: usize = self.headers.iter().map(|(k, v)| k.len() + len(v)).sum();

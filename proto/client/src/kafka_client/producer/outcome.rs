@@ -1,12 +1,12 @@
-//! One Produce request, and the meaning of its answer for each batch.
+//! The meaning of an answer to Produce for each batch.
 
 use std::collections::BTreeMap;
 
 use proto::kafka::ErrorCode;
-use proto::kafka::messages::produce::{ProduceRequest, ProduceResponse};
+use proto::kafka::messages::produce::ProduceResponse;
 
-use super::connection::{CallError, Connection};
-use super::reports::DeliveryError;
+use super::DeliveryError;
+use crate::kafka_client::CallError;
 
 /// Result of one attempt to send one batch.
 pub(super) enum Outcome {
@@ -18,17 +18,6 @@ pub(super) enum Outcome {
     /// fewer records at once may do
     TooLarge(DeliveryError),
     Failed(DeliveryError),
-}
-
-pub(super) async fn send_request(
-    connection: &Connection,
-    version: i16,
-    request: ProduceRequest,
-) -> Result<Option<ProduceResponse>, CallError> {
-    if request.acks == 0 {
-        return connection.send(version, &request).await.map(|()| None);
-    }
-    connection.call_with_version(version, &request).await.map(Some)
 }
 
 pub(super) fn partition_outcomes(

@@ -1,0 +1,49 @@
+//! The settings of a producer.
+
+use std::time::Duration;
+
+use proto::records::Compression;
+
+use crate::kafka_client::cluster::Backoff;
+use crate::kafka_client::partitioner::Partitioner;
+
+/// The knobs of a producer, named as Java's `ProducerConfig`.
+#[derive(Debug, Clone)]
+pub struct ProducerOptions {
+    pub acks: i16,
+    pub compression: Compression,
+    pub batch_size: usize,
+    pub buffer_memory: usize,
+    pub retries: u32,
+    pub backoff: Backoff,
+    pub max_in_flight: usize,
+    pub metadata_max_age: Duration,
+    /// limits each record
+    pub max_request_size: usize,
+    pub request_timeout: Duration,
+    pub delivery_timeout: Duration,
+    pub max_block: Duration,
+    pub idempotence: bool,
+    pub partitioner: Partitioner,
+}
+
+impl Default for ProducerOptions {
+    fn default() -> Self {
+        Self {
+            acks: -1,
+            compression: Compression::None,
+            batch_size: 16 << 10,
+            buffer_memory: 32 << 20,
+            retries: u32::MAX,
+            backoff: Backoff::default(),
+            max_in_flight: 5,
+            metadata_max_age: Duration::from_secs(300),
+            max_request_size: usize::MAX,
+            request_timeout: Duration::from_secs(30),
+            delivery_timeout: Duration::from_secs(120),
+            max_block: Duration::from_secs(60),
+            idempotence: true,
+            partitioner: Partitioner::ByKey,
+        }
+    }
+}

@@ -1,0 +1,289 @@
+//! Exchanges a producer's batches with their leaders (Java: `Sender`). Each wait for a broker is a task of its own.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::Pin;
+
+use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
+use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use proto::kafka::{ErrorCode, Records};
+use tokio::time::{Instant, sleep};
+
+use super::outcome::{Outcome, partition_outcomes};
+use super::queue::Settled;
+use super::{DeliveryError, Producer, ProducerRecord, TICK};
+use crate::kafka_client::connection::MAX_QUEUED_CALLS;
+use crate::kafka_client::reports::REPORT_AFTER;
+use crate::kafka_client::transactions::TransactionError;
+use crate::kafka_client::{CallError, Cluster, Connection, Target};
+
+pub(super) enum Event {
+    Connected(i32, Result<Connection, CallError>),
+    Answered(i32, Vec<(usize, Outcome)>),
+    Identity(Option<(i64, i16)>),
+    Entered(Result<Vec<i32>, TransactionError>),
+}
+
+/// The requests to one leader.
+#[derive(Default)]
+pub(super) struct Link {
+    /// `None` while a task connects
+    connection: Option<Connection>,
+    in_flight: usize,
+    /// Only the oldest request has a task. So outcomes come in order, and none times out while it waits behind others.
+    later: VecDeque<Pin<Box<dyn Future<Output = Event> + Send>>>,
+}
+
+impl Producer {
+    /// Sends what can be sent, and waits for one event. It waits for ever if the producer is idle. The future may be dropped.
+    pub async fn advance(&mut self) {
+        if self.is_idle() {
+            return std::future::pending().await;
+        }
+
+        self.review_waiting_batches();
+        self.prepare();
+        while self.send_requests() {}
+
+        tokio::select! {
+            Some(Ok(event)) = self.running.join_next() => self.on_event(event),
+            has_answer = self.leaders.update() => {
+                if let (true, Err(refusal)) = (has_answer, self.on_metadata()) {
+                    self.give_up_all(&refusal);
+                }
+            }
+            () = sleep(TICK) => {}
+        }
+    }
+
+    fn settle(&mut self, at: usize, settled: Settled) {
+        self.buffered -= settled.0.iter().map(ProducerRecord::memory).sum::<usize>();
+        self.report(at, settled);
+    }
+
+    /// Returns whether the partition had a batch to give up.
+    fn give_up(&mut self, at: usize, reason: &DeliveryError) -> bool {
+        let Some(settled) = self.queues[at].give_up(reason) else { return false };
+        self.settle(at, settled);
+        true
+    }
+
+    fn give_up_all(&mut self, reason: &DeliveryError) {
+        for at in 0..self.queues.len() {
+            while self.give_up(at, reason) {}
+        }
+    }
+
+    fn review_waiting_batches(&mut self) {
+        if let Some(reason) = self.spoilt.clone() {
+            self.give_up_all(&reason);
+        }
+
+        // The topic was created again with fewer partitions.
+        let gone = DeliveryError::Code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        for at in self.partition_count..self.queues.len() {
+            while let Some((records, _)) = self.queues[at].give_up(&gone) {
+                records.into_iter().for_each(|record| self.enqueue(record));
+            }
+        }
+
+        let topic = self.topic.clone();
+        let limit = self.options.delivery_timeout;
+        for at in 0..self.partition_count {
+            let Some(since) = self.queues[at].stalled_since() else { continue };
+            self.leaders.await_answer(since);
+            if since.elapsed() >= REPORT_AFTER && !self.has_leader(at) {
+                self.cluster.warn(format!("{topic}-{at} has no leader, so its records wait"));
+            }
+
+            while self.queues[at].stalled_since().is_some_and(|since| since.elapsed() >= limit) {
+                let ms = limit.as_millis();
+                let reason =
+                    format!("{topic}-{at} has taken no record for {ms} ms (delivery.timeout.ms).");
+                if !self.give_up(at, &DeliveryError::Explained(reason)) {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Begins the request that has to precede records: one for an identity, or one that adds partitions to the transaction.
+    fn prepare(&mut self) {
+        if self.is_preparing {
+            return;
+        }
+        if self.identity.is_none() {
+            let cluster = self.cluster.clone();
+            self.running.spawn(async move { Event::Identity(ask_for_identity(&cluster).await) });
+            self.is_preparing = true;
+        }
+
+        let Some(transactions) = self.transactions.clone() else { return };
+        let filled = (0..).zip(&self.queues).filter(|(_, queue)| queue.memory > 0);
+        let new: Vec<i32> =
+            filled.map(|(at, _)| at).filter(|at| !self.entered.contains(at)).collect();
+        if !new.is_empty() {
+            let topic = self.topic.clone();
+            self.running.spawn(async move {
+                Event::Entered(transactions.add_partitions(topic, new.clone()).await.map(|()| new))
+            });
+            self.is_preparing = true;
+        }
+    }
+
+    /// Sends one request to each leader that has room for it. Returns whether it has sent any.
+    fn send_requests(&mut self) -> bool {
+        // With acks=0, closing the connection is a broker's only way to report that it no longer leads.
+        let is_lost = |link: &Link| {
+            link.in_flight == 0 && link.connection.as_ref().is_some_and(Connection::is_closed)
+        };
+        while let Some((&leader, _)) = self.links.iter().find(|(_, link)| is_lost(link)) {
+            self.drop_link(leader);
+        }
+
+        let now = Instant::now();
+        let mut ready: BTreeMap<i32, Vec<usize>> = BTreeMap::new();
+        for (at, queue) in self.queues.iter().enumerate().filter(|(_, queue)| queue.memory > 0) {
+            let Some(leader) = self.leaders.find(&self.topic, at as i32) else { continue };
+            let has_entered = self.transactions.is_none() || self.entered.contains(&(at as i32));
+            if has_entered && self.spoilt.is_none() && queue.is_ready(leader.id, now) {
+                ready.entry(leader.id).or_default().push(at);
+            }
+        }
+
+        let mut has_sent = false;
+        for (leader, partitions) in ready {
+            if let Some(connection) = self.find_room(leader) {
+                has_sent |= self.send_request(leader, connection, partitions);
+            }
+        }
+        has_sent
+    }
+
+    /// Returns a leader's connection if it takes a further request, and begins to connect if there is none.
+    fn find_room(&mut self, leader: i32) -> Option<Connection> {
+        let link = self.links.entry(leader).or_insert_with(|| {
+            let cluster = self.cluster.clone();
+            self.running
+                .spawn(async move { Event::Connected(leader, cluster.open_broker(leader).await) });
+            Link::default()
+        });
+        let has_room = link.in_flight < self.options.max_in_flight.min(MAX_QUEUED_CALLS);
+        link.connection.clone().filter(|connection| has_room && !connection.is_closed())
+    }
+
+    fn drop_link(&mut self, leader: i32) {
+        self.links.remove(&leader);
+        for at in 0..self.partition_count {
+            self.leaders.doubt(&self.topic, at as i32, leader);
+        }
+    }
+
+    fn send_request(
+        &mut self,
+        leader: i32,
+        mut connection: Connection,
+        partitions: Vec<usize>,
+    ) -> bool {
+        let Some(identity) = self.identity else { return false };
+        let version = connection.version_of::<ProduceRequest>().unwrap_or(0);
+        let mut partition_data = Vec::new();
+        for at in partitions {
+            if !self.queues[at].prepare_sequence(identity) {
+                self.identity = None;
+                continue;
+            }
+            match self.queues[at].send(leader, version, &self.options) {
+                Ok(bytes) => partition_data.push(PartitionProduceData {
+                    index: at as i32,
+                    records: Records::Bytes(bytes),
+                    ..Default::default()
+                }),
+                Err(error) => drop(self.give_up(at, &DeliveryError::Explained(error.to_string()))),
+            }
+        }
+        if partition_data.is_empty() {
+            return false;
+        }
+
+        let sent: Vec<usize> = partition_data.iter().map(|data| data.index as usize).collect();
+        let topic =
+            TopicProduceData { name: self.topic.clone(), partition_data, ..Default::default() };
+        let request = ProduceRequest {
+            transactional_id: self.transactions.as_ref().map(|t| t.id().clone()),
+            acks: self.options.acks,
+            timeout_ms: i32::try_from(self.options.request_timeout.as_millis()).unwrap_or(i32::MAX),
+            topic_data: vec![topic],
+            ..ProduceRequest::default()
+        };
+        if request.acks == 0 {
+            // No answer tells this producer that a quota makes the broker stop reading.
+            connection = connection.with_extra_timeout(self.options.delivery_timeout);
+        }
+
+        let answer = connection.begin_call(version, &request, request.acks != 0);
+        let event = async move { Event::Answered(leader, partition_outcomes(&sent, answer.await)) };
+        let link = self.links.entry(leader).or_default();
+        link.in_flight += 1;
+        if link.in_flight == 1 {
+            self.running.spawn(event);
+        } else {
+            link.later.push_back(Box::pin(event));
+        }
+        true
+    }
+
+    fn on_event(&mut self, event: Event) {
+        self.is_preparing &= !matches!(event, Event::Identity(_) | Event::Entered(_));
+        match event {
+            Event::Identity(identity) => self.identity = identity,
+            Event::Entered(Ok(partitions)) => self.entered.extend(partitions),
+            Event::Entered(Err(error)) => {
+                self.spoilt = Some(DeliveryError::Explained(error.to_string()))
+            }
+            Event::Connected(leader, Ok(connection)) => {
+                self.links.entry(leader).or_default().connection = Some(connection)
+            }
+            Event::Connected(leader, Err(error)) => {
+                self.cluster.warn(error);
+                self.drop_link(leader);
+            }
+            Event::Answered(leader, outcomes) => {
+                let link = self.links.entry(leader).or_default();
+                link.in_flight -= 1;
+                if let Some(next) = link.later.pop_front() {
+                    self.running.spawn(next);
+                }
+                outcomes.into_iter().for_each(|(at, outcome)| self.on_outcome(leader, at, outcome));
+            }
+        }
+    }
+
+    fn on_outcome(&mut self, leader: i32, at: usize, outcome: Outcome) {
+        let mut warning = None;
+        if let Outcome::Again(reason) = &outcome {
+            let topic = &self.topic;
+            self.leaders.doubt(topic, at as i32, leader);
+            warning = Some(format!(
+                "Got error produce response on topic-partition {topic}-{at}, retrying. Error: {reason}"
+            ));
+        }
+
+        match self.queues[at].on_outcome(outcome, &self.options, Instant::now()) {
+            Some(settled) => self.settle(at, settled),
+            None => warning.into_iter().for_each(|line| self.cluster.warn(line)),
+        }
+    }
+}
+
+/// Returns an id for idempotence, or `None` to be called again. A broker that gives none is produced to without.
+async fn ask_for_identity(cluster: &Cluster) -> Option<(i64, i16)> {
+    let request = InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..Default::default() };
+    match cluster.call_until(Target::Any, &request, |r| Some(r.error_code)).await {
+        Ok(r) if r.error_code.is_none() => return Some((r.producer_id, r.producer_epoch)),
+        Ok(r) if r.error_code.is_retriable() => {}
+        Ok(_) | Err(CallError::Unsupported { .. }) => return Some((-1, -1)),
+        Err(error) => cluster.warn(error),
+    }
+    sleep(cluster.backoff.max).await;
+    None
+}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes 20 minutes, and
+# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes about an hour, and
 # writes docs/reference/performance.md with its chart and its CSV file, and the goals in integration-tests/benchmarks.md. It writes them
 # only as root, from a commit without changes, if all loads have ended and nothing else has run on the machine.
 #
@@ -14,11 +14,11 @@
 # With one of these options the pages stay as they are:
 #
 #   --loads LIST     all loads of these groups, with commas between them: zookeeper, ensemble, kafka, logs, brokers, steady,
-#                    reads, security, disk, groups, scrub, tails, temporary, scale
+#                    reads, security, disk, groups, scrub, speed, temporary, scale
 #   --only TEXT      only loads whose name has TEXT in it (can be repeated)
 #   --ours-only      without Apache's servers and without a JVM
 #   --apache-only    only Apache's servers
-#   --shrink N       divides the sizes of the sensors, the starts, catching up and the group scale by N, to try them out
+#   --shrink N       divides the sizes of the sensors, the starts, catching up and the groups speed and scale by N, to try them out
 #   --binaries DIR   measures the programs of another build in place of this one
 #
 # integration-tests/benchmarks.md describes the groups and the loads.

@@ -15,7 +15,6 @@ use crate::measure::{Kind, Measured, compare};
 use crate::plan::{Group, Plan};
 use crate::program::Each;
 use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, Report};
-use crate::tails;
 
 pub(crate) const SMALL_PRODUCE: &str = "produce 1 KB, 5 in flight";
 const LONE: &str = "produce 1 KB, 1 in flight";
@@ -32,7 +31,6 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     let wants = |load| plan.wants(Group::Kafka, load);
     if !plan.wants_any(Group::Kafka, [SMALL_PRODUCE, LONE, LARGE_PRODUCE, FETCH])
         && !plan.wants_any(Group::Logs, [transactions::LOAD, cleaning::LOAD])
-        && !plan.wants(Group::Tails, tails::LOAD)
     {
         return Ok(());
     }
@@ -62,7 +60,6 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         report.add(LARGE_PRODUCE, CPU_PER_GB, &rounds, Round::cpu_s_per_gb);
         report.add_latencies(LARGE_PRODUCE, &rounds);
     }
-    tails::run(plan, sides, report)?;
     if wants(FETCH) {
         let mut sides = connect(FETCHED_TOPIC)?;
         sides.try_map_mut(|_, side| produce(&mut side.load, Until::Count(FILL_BATCHES)))?;

@@ -31,10 +31,10 @@ mod scrub;
 mod security;
 mod sensors;
 mod side;
+mod speed;
 mod starts;
 mod steady;
 mod summary;
-mod tails;
 mod temporary;
 mod tls;
 mod warm_up;
@@ -49,7 +49,7 @@ use report::Report;
 type Run = fn(&Plan, &Path, &mut Report) -> Result<()>;
 
 /// Each does nothing unless the plan wants one of its loads.
-const RUNS: [(&str, Run); 18] = [
+const RUNS: [(&str, Run); 20] = [
     ("starts with full logs", starts::run),
     ("the return of six servers", returns::run),
     ("a day of sensors", sensors::run),
@@ -60,6 +60,8 @@ const RUNS: [(&str, Run); 18] = [
     ("an ensemble", ensemble::under_load),
     ("a million znodes", ensemble::znodes),
     ("one broker", kafka::run),
+    ("the speed of one broker", speed::one_broker),
+    ("the speed of three replicas", speed::three_replicas),
     ("consumer groups and queues", groups::run),
     ("syncs before acknowledgements", logs::flush),
     ("three brokers", brokers::run),

@@ -16,7 +16,7 @@ use crate::plan::Plan;
 use crate::program::Program;
 use crate::report::Report;
 use crate::summary::{self, Bound, DETAILS, GROUP_GOALS, HEADLINES, Headline, TEMPORARY_GOALS};
-use crate::{chart, scale};
+use crate::{chart, scale, sensors, speed};
 
 /// Paths in the repository.
 pub const CSV: &str = "docs/reference/performance.csv";
@@ -34,6 +34,7 @@ pub fn render(root: &Path, report: &Report) -> Result<[(&'static str, String); 4
     let manual = [
         ("headlines", labelled_table(report, &HEADLINES)),
         ("details", labelled_table(report, &DETAILS)),
+        ("speed", speed_table(report)),
         ("scale", scale::tables::published_costs(report)),
         ("temporary", table_next_to_kraft(report, temporary)),
     ];
@@ -66,6 +67,26 @@ fn table_next_to_kraft<const N: usize>(report: &Report, rows: [(&str, &str); N])
         }
     }
     table
+}
+
+/// Returns a table with a row for each load and program.
+fn speed_table(report: &Report) -> String {
+    let mut rows = String::new();
+    for load in speed::LOADS {
+        for program in [Program::Ours, Program::Apache] {
+            let cell = |metric| Some(report.row(load, metric)?.cell(program, ""));
+            let cells: Option<Vec<_>> = speed::METRICS.into_iter().map(cell).collect();
+            if let Some(cells) = cells {
+                let _ = writeln!(rows, "| {load} | {} | {} |", program.title(), cells.join(" | "));
+            }
+        }
+    }
+    if rows.is_empty() {
+        return "The published run has not measured these loads.\n".to_owned();
+    }
+
+    let rule = " --- |".repeat(2 + speed::METRICS.len());
+    format!("| load | broker | {} |\n|{rule}\n{rows}", speed::METRICS.join(" | "))
 }
 
 fn write_files(root: &Path, files: &[(&str, String)]) -> Result<()> {
@@ -151,10 +172,12 @@ fn replaced(text: &str, name: &str, content: &str) -> Option<String> {
 pub fn describe_run(plan: &Plan, commit: &str, outcome: &Outcome) -> String {
     let Plan { rounds, time, .. } = plan;
     let mut text = format!(
-        "One run of `scripts/bench.sh` has measured all tables of this page on {}, with commit `{commit}`, in {rounds} rounds of {} s.\n{}\
+        "One run of `scripts/bench.sh` has measured all tables of this page on {}, with commit `{commit}`, in {rounds} rounds of {} s.\n\
+         The sensors ran for {} s. {}\
          In each part of the run, other programs took at most {:.1} % of the machine, and a hypervisor withheld at most {:.1} %.\n",
         today(),
         time.as_secs_f64(),
+        sensors::MEASURED_SECONDS,
         describe_machine(),
         outcome.foreign_load * 100.0,
         outcome.stolen * 100.0,
@@ -206,6 +229,19 @@ mod tests {
         let manual = fs::read_to_string(copy.path().join(MANUAL)).unwrap();
         assert_eq!(manual.matches("| 77 ").count(), HEADLINES.len());
         assert!(manual.contains("the conditions\n<!-- run: end"));
+    }
+
+    #[test]
+    fn speed_table_has_only_measured_loads() {
+        let mut report = Report::default();
+        assert!(!speed_table(&report).contains('|'));
+
+        for (metric, value) in speed::METRICS.into_iter().zip([10.0, 20.0, 30.0, 40.0]) {
+            report.put(speed::ONE.paced, metric, &[Sample::new(Program::Ours, value, false)]);
+        }
+        let table = speed_table(&report);
+        assert!(table.contains("| ours | 10 | 20 | 30 | 40 |"), "{table}");
+        assert_eq!(table.lines().count(), 4);
     }
 
     #[test]

@@ -26,7 +26,8 @@ pub enum Group {
     Security,
     Disk,
     Scrub,
-    Tails,
+    #[value(alias = "tails")]
+    Speed,
     Temporary,
     Scale,
 }

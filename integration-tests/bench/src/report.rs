@@ -237,7 +237,7 @@ pub(crate) const RESIDENT: &str = "resident MiB";
 pub(crate) const FIRST_ANSWER: &str = "s to the first answer";
 pub(crate) const P50: &str = "p50 ms";
 pub(crate) const P99: &str = "p99 ms";
-const P999: &str = "p99.9 ms";
+pub(crate) const P999: &str = "p99.9 ms";
 
 #[cfg(test)]
 mod tests {

@@ -2,9 +2,9 @@
 
 use crate::kafka::{self, cleaning, transactions};
 use crate::program::Program;
-use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, P50, P99, RESIDENT};
+use crate::report::{CPU_PER_GB, CPU_PER_REQUEST, P50, P99, P999, RESIDENT};
 use crate::{
-    groups, logs, reads, returns, scale, scrub, sensors, starts, tails, temporary, zookeeper,
+    groups, logs, reads, returns, scale, scrub, sensors, speed, starts, temporary, zookeeper,
 };
 
 pub(crate) struct Headline {
@@ -74,13 +74,16 @@ const fn goal(
 
 const APACHE: Option<Program> = Some(Program::Apache);
 
-const GOALS: [Goal; 9] = [
+const GOALS: [Goal; 12] = [
     goal(returns::AFTER_POWER_CUT, returns::SECONDS, None, 3.0),
     goal(starts::AFTER_POWER_CUT, starts::READ, None, 150.0),
     goal(reads::TINY_BATCHES, CPU_PER_GB, APACHE, 2.4),
     goal(reads::LARGE_BATCHES, CPU_PER_GB, APACHE, 1.0),
     goal(kafka::SMALL_PRODUCE, CPU_PER_REQUEST, APACHE, 0.15),
-    goal(tails::LOAD, P99, APACHE, 1.0),
+    goal(speed::ONE.paced, P99, APACHE, 0.7),
+    goal(speed::ONE.paced, P999, APACHE, 0.7),
+    goal(speed::THREE.paced, P99, APACHE, 0.7),
+    goal(speed::THREE.paced, P999, APACHE, 0.7),
     goal(transactions::LOAD, transactions::CPU, APACHE, 0.25),
     goal(cleaning::LOAD, CPU_PER_GB, APACHE, 0.33),
     goal(zookeeper::START, RESIDENT, None, 8.0),
@@ -122,6 +125,7 @@ pub(crate) fn goals() -> impl Iterator<Item = Goal> {
 
 pub(crate) fn has_load(load: &str) -> bool {
     HEADLINES.iter().chain(&DETAILS).any(|row| row.load == load)
+        || speed::LOADS.contains(&load)
         || load == temporary::LOAD
         || scale::is_published(load)
 }

@@ -14,8 +14,8 @@ RUN bash -c '. /setup.sh && install_packages "The build needs its tools." --no-i
     ca-certificates git python3-pip rsync "$(rust_package rustc)" "$(rust_package cargo)"'
 COPY . /context
 ARG TARGETARCH
-# A profile of Cargo.toml. With `quickstart`, the build ends sooner and the servers run slower.
-ARG PROFILE=packaged
+# A profile of Cargo.toml. With `quickstart`, the build ends sooner and the servers run slower. Releases have `packaged`.
+ARG PROFILE=release
 # The cache keeps cargo's registry and target folder for the next build.
 RUN --mount=type=cache,id=zookeeper-kafka,target=/cache,sharing=locked \
     bash /context/scripts/package/build-stage.sh "$TARGETARCH" "$PROFILE"

@@ -23,7 +23,7 @@ kafka_class=kafka.Kafka zookeeper_class=org.apache.zookeeper.server.quorum.Quoru
 kafka_binary() {
   local dir
   for dir in "$kafka_home/libs" "$kafka_home/lib" "$kafka_home"/target/{release,quickstart,debug} \
-    "$kafka_home/target/$HOSTTYPE-unknown-linux-gnu/packaged"; do
+    "$kafka_home/target/$HOSTTYPE-unknown-linux-gnu"/{release,packaged}; do
     if [ -x "$dir/$1" ]; then
       echo "$dir/$1"
       return

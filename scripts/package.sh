@@ -7,12 +7,13 @@
 #   scripts/package.sh image [amd64|arm64|armhf]    container images instead: zk-server_MACHINE.oci.tar, broker_MACHINE.oci.tar
 #   scripts/package.sh wheel [amd64|arm64]          only the wheel
 #   scripts/package.sh all [amd64|arm64|armhf]      packages and images
+#   scripts/package.sh tools                        no package, but only the programs of the tools in scripts/, for this machine
 #
 # arm64 is a Raspberry Pi with a 64-bit system, armhf one with a 32-bit system (Pi 2 or later). Without a word it is this
 # machine. What the build lacks is fetched to target/packages/tools.
 #
-# PACKAGE_DIR=DIR puts them elsewhere. For trials, PACKAGE_PROFILE=quickstart builds sooner what runs slower, and
-# PACKAGE_BINARIES=DIR packs the programs of that folder.
+# PACKAGE_DIR=DIR puts them elsewhere. PACKAGE_PROFILE=packaged optimizes as for a release, which takes much longer. For trials,
+# PACKAGE_PROFILE=quickstart builds sooner what runs slower, and PACKAGE_BINARIES=DIR packs the programs of that folder.
 set -euo pipefail
 
 root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
@@ -25,6 +26,14 @@ cd "$root"
 . scripts/package/apt.sh
 # shellcheck source=scripts/package/image.sh
 . scripts/package/image.sh
+
+if [ "$*" = tools ]; then
+  need_rust
+  # Tools mostly wait for servers, and this profile optimizes their work on records. The crate zk-server has ZooKeeper's tools.
+  build_programs quickstart -p zk-server -p kafka-tools
+  echo "The tools in $root/scripts are ready."
+  exit 0
+fi
 
 wanted=packages
 case ${1:-} in
@@ -40,7 +49,7 @@ case ${1:-} in
     ;;
 esac
 if [ $# -gt 1 ] || ! name_machine "${1:-$(dpkg --print-architecture 2> /dev/null || uname -m)}"; then
-  echo "usage: scripts/package.sh [image|wheel|all] [amd64|arm64|armhf]" >&2
+  echo "usage: scripts/package.sh [image|wheel|all] [amd64|arm64|armhf], or scripts/package.sh tools" >&2
   exit 2
 fi
 if [ "$wanted" = wheel ] && [ "$machine" = armhf ]; then
@@ -57,13 +66,14 @@ if changed=$(TZ=UTC git log -1 --date=format-local:%Y%m%d.%H%M%S --format=%cd.%h
 fi
 
 build() {
-  local profile=${PACKAGE_PROFILE:-packaged}
+  local profile=${PACKAGE_PROFILE:-release}
   need_toolchain
   # This machine's strip cannot do it for another one.
   export "CARGO_PROFILE_${profile^^}_STRIP=symbols"
   # A package runs on boards and in emulators, so the quickstart's profile optimizes all crates a little.
   export CARGO_PROFILE_QUICKSTART_OPT_LEVEL=1 CARGO_PROFILE_QUICKSTART_CODEGEN_UNITS=16
-  CARGO_TARGET_DIR=target run_cargo build --profile "$profile" --locked --target "$target"
+  # Standard output has the names of the packages.
+  build_programs "$profile" --target "$target" >&2
   binaries=$root/target/$target/${profile/#dev/debug}
 }
 

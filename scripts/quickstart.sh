@@ -79,25 +79,9 @@ free_port() { # name port
   exit 1
 }
 
-# cargo names a crate when it begins with it. Then it is silent, for a minute or two where the crate is large.
 build() {
-  local crates begun=0 crate=the\ programs since=$SECONDS line status
   step "Building (the first time takes some minutes; the last crates take longest)"
-  crates=$(cargo tree --locked -p zk-server -p broker -p kafka-tools -e normal,build --prefix none | cut -d' ' -f1,2 | sort -u | grep -c ' v' || true)
-  # The scripts that start them look for them there.
-  CARGO_TARGET_DIR=target run_cargo build --profile quickstart --locked --bins -p zk-server -p broker -p kafka-tools 2>&1 | while :; do
-    status=0
-    IFS= read -r -t 10 line || status=$?
-    case $status:$line in
-      0:*Compiling\ *)
-        crate=${line#*Compiling } crate=${crate%% *} since=$SECONDS begun=$((begun + 1))
-        printf '%3d of %d: %s\n' "$begun" "$crates" "$crate"
-        ;;
-      0:*) echo "$line" ;;
-      1:*) break ;;
-      *) echo "            still compiling $crate, for $((SECONDS - since)) s" ;;
-    esac
-  done
+  build_programs quickstart -p zk-server -p broker -p kafka-tools
 }
 
 launch() { # name command...: detached, its id in $data/name.pid

@@ -104,7 +104,7 @@ files=(NOTICE)
 for machine in "${machines[@]}"; do
   binaries=
   [ -z "${RELEASE_BINARIES:-}" ] || [ ! -d "$RELEASE_BINARIES/$machine" ] || binaries=$RELEASE_BINARIES/$machine
-  PACKAGE_DIR=$out PACKAGE_BINARIES=$binaries scripts/package.sh all "$machine"
+  PACKAGE_PROFILE=${PACKAGE_PROFILE:-packaged} PACKAGE_DIR=$out PACKAGE_BINARIES=$binaries scripts/package.sh all "$machine"
   files+=("zookeeper-kafka_$machine".{deb,tar.gz} {zk-server,broker}"_$machine.oci.tar")
 
   name_machine "$machine"

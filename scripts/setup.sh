@@ -213,3 +213,28 @@ run_cargo() (
   export CARGO_BUILD_JOBS=${CARGO_BUILD_JOBS:-$(count_jobs "$@")}
   { cargo "$@" 2>&1 >&3 3>&- | explain_kill "$CARGO_BUILD_JOBS" >&2; } 3>&1
 )
+
+# Cargo names a crate when it begins with it. Then it is silent, for minutes where the crate is large.
+show_build_progress() { # number of crates
+  local begun=0 crate='the programs' since=$SECONDS line status
+  while :; do
+    status=0
+    IFS= read -r -t 10 line || status=$?
+    case $status:$line in
+      0:*Compiling\ *)
+        crate=${line#*Compiling } crate=${crate%% *} since=$SECONDS begun=$((begun + 1))
+        printf '%3d of %d: %s\n' "$begun" "$1" "$crate"
+        ;;
+      0:*) echo "$line" ;;
+      1:*) break ;;
+      *) echo "            still compiling $crate, for $((SECONDS - since)) s" ;;
+    esac
+  done
+}
+
+# Builds programs for a user who waits. They go below ./target, where the other scripts look for them.
+build_programs() ( # profile, cargo's options for packages and the target
+  set -o pipefail
+  crates=$(cargo tree --locked "${@:2}" -e normal,build --prefix none | cut -d' ' -f1,2 | sort -u | grep -c ' v' || true)
+  CARGO_TARGET_DIR=target run_cargo build --profile "$1" --locked --bins "${@:2}" 2>&1 | show_build_progress "$crates"
+)

@@ -62,7 +62,7 @@ zoo_as_java=(--as-java org.apache.zookeeper.server.quorum.QuorumPeerMain)
 zoo_binary() {
   local dir
   for dir in "$ZOOBINDIR/../lib" "$ZOOBINDIR/../libs" "$ZOOBINDIR" "$ZOOBINDIR"/../target/{release,quickstart,debug} \
-    "$ZOOBINDIR/../target/$HOSTTYPE-unknown-linux-gnu/packaged"; do
+    "$ZOOBINDIR/../target/$HOSTTYPE-unknown-linux-gnu"/{release,packaged}; do
     if [ -x "$dir/$1" ]; then
       echo "$dir/$1"
       return

@@ -162,8 +162,12 @@ find_local_tools() {
   ! use_tools_of "${packages:-$root/target/packages}/zookeeper-kafka_$architecture.deb" || return 0
   ! use_tools_in "$root/scripts" "$root/scripts" || return 0
 
-  heading "Building the backup tools for this computer (the first time takes many minutes)"
-  PACKAGE_DIR=$root/target/packages "$root/scripts/package.sh" "$architecture" || fail "the build failed. No machine was changed"
-  use_tools_of "$root/target/packages/zookeeper-kafka_$architecture.deb" || use_tools_in "$root/scripts" "$root/scripts" ||
-    fail "the backup tools do not run on this computer"
+  heading "Building the backup tools for this computer (the first time takes some minutes)"
+  "$root/scripts/package.sh" tools || fail "the build failed. No machine was changed"
+
+  # In the checkout, the scripts would prefer an outdated build in target/release.
+  mkdir -p "$work/tools/bin"
+  cp "$root"/scripts/{kafka-,zk}*.sh "$work/tools/bin"
+  ln -sfn "$root/target/quickstart" "$work/tools/libs"
+  use_tools_in "$work/tools/bin" "$work/tools/bin" || fail "the backup tools do not run on this computer"
 }

@@ -1,4 +1,5 @@
-//! The checks that `release.sh` makes before it builds. `scripts/test.sh packages` runs the build itself.
+//! The checks that `release.sh` makes before it builds, and what each script asks of cargo. `scripts/test.sh packages` runs the
+//! build itself.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::fs;
@@ -34,6 +35,34 @@ impl Checkout {
             .success();
         checkout.shell("git add . && git commit -m First").success();
         checkout
+    }
+
+    /// Adds the real scripts that build, and a cargo that records its builds and ends them with `$STATUS`.
+    fn with_recording_cargo() -> Self {
+        let checkout = Self::new("1.10.0");
+        let scripts = "package.sh package/{apt,image}.sh deploy/packages.sh kafka-{env,backup}.sh zk{Env,Backup}.sh";
+        let copy =
+            format!("cd '{}/scripts' && cp --parents {scripts} ~/scripts", repo_root().display());
+        checkout.shell(&copy).success();
+        checkout
+            .shell("echo 'need_toolchain() { need_rust; }' >> scripts/package/toolchain.sh")
+            .success();
+
+        let cargo = r#"#!/bin/bash
+            [ "$1" != tree ] || printf '%s v1\n' proto bytes proto
+            [ "$1" = build ] || exit 0
+            echo "$*" > ~/build
+            echo '   Compiling proto v1' >&2
+            exit "${STATUS:-101}""#;
+        checkout.write(".cargo/bin/cargo", cargo);
+        checkout
+    }
+
+    /// Runs a command. Returns its result, and the arguments of its build.
+    fn record_build(&self, line: &str) -> (Finished, String) {
+        let finished = self.shell(&format!("rm -f build; PATH=~/.cargo/bin:$PATH; {line}"));
+        let build = fs::read_to_string(self.0.path().join("build")).unwrap_or_default();
+        (finished, build)
     }
 
     fn write(&self, name: &str, text: &str) {
@@ -87,4 +116,45 @@ fn advisory_ends_a_release_and_a_missing_database_is_reported() {
     let offline = checkout.shell("FAILING=fetch scripts/release.sh armhf");
     assert!(offline.stderr.contains("were not checked"), "{offline:?}");
     assert!(offline.success().contains("SHA256SUMS"));
+}
+
+#[test]
+fn only_a_release_or_a_variable_chooses_the_slow_profile() {
+    let checkout = Checkout::with_recording_cargo();
+    for (line, profile) in [
+        ("scripts/package.sh arm64", "release"),
+        ("scripts/package.sh image arm64", "release"),
+        ("PACKAGE_PROFILE=packaged scripts/package.sh arm64", "packaged"),
+        ("scripts/release.sh --allow-dirty arm64", "packaged"),
+        ("PACKAGE_PROFILE=quickstart scripts/release.sh --allow-dirty arm64", "quickstart"),
+    ] {
+        let (finished, build) = checkout.record_build(line);
+
+        assert!(
+            build.starts_with(&format!("build --profile {profile} ")),
+            "{line}: {build} {finished:?}"
+        );
+        assert!(finished.stderr.contains("1 of 2: proto"), "{finished:?}");
+        assert_eq!(finished.status.code(), Some(101), "a failed build ends {line}");
+    }
+
+    let dockerfile = fs::read_to_string(repo_root().join("Dockerfile")).unwrap();
+    assert!(dockerfile.contains("\nARG PROFILE=release\n"));
+}
+
+#[test]
+fn backup_builds_only_the_tools_and_prefers_them_to_outdated_ones() {
+    let checkout = Checkout::with_recording_cargo();
+    for program in ["kafka-tools", "zk-server"] {
+        checkout.write(&format!("target/release/{program}"), "#!/bin/sh\necho outdated");
+        checkout.write(&format!("target/quickstart/{program}"), "#!/bin/sh\necho --list-runs");
+    }
+
+    let (finished, build) = checkout.record_build(
+        "export STATUS=0; root=~ work=~/work; heading() { :; }; fail() { exit 1; }
+        . scripts/deploy/packages.sh && find_local_tools && $tools_of_kafka/kafka-backup.sh",
+    );
+
+    assert_eq!(build, "build --profile quickstart --locked --bins -p zk-server -p kafka-tools\n");
+    assert!(finished.stdout.ends_with("--list-runs\n"), "{finished:?}");
 }

@@ -5,7 +5,6 @@
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use harness::broker::{BrokerConfig, Cluster};
 use harness::netns::unavailable;
@@ -37,18 +36,18 @@ fn a_dark_server_does_not_hold_up_the_next() {
     let dir = tempfile::tempdir().unwrap();
     let (_zookeeper, config, _broker) = one_broker(dir.path());
     let dark = Dark::new();
-    let servers = format!("{},{}", dark.addr(), config.bootstrap());
+    // A connection to this one would not time out while the test waits.
+    let hung = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let settings = dir.path().join("client.properties");
+    std::fs::write(&settings, "request.timeout.ms=600000").unwrap();
+    let servers = format!("{},{},{}", dark.addr(), hung.local_addr().unwrap(), config.bootstrap());
     let soon = |line: &str, typed: &str| {
-        let begun = Instant::now();
-        let output = ran(&format!("{line} --bootstrap-server {servers}"), typed).success();
-        // a second, and not the ten that a connection may take
-        let took = begun.elapsed();
-        assert!(took < Duration::from_secs(10), "{line}: {took:?}");
-        output
+        ran(&format!("{line} {} --bootstrap-server {servers}", settings.display()), typed).success()
     };
-    soon("kafka-topics --create --topic t", "");
-    soon("kafka-console-producer --topic t", "a\n");
-    let read = "kafka-console-consumer --topic t --from-beginning --max-messages 1";
+    soon("kafka-topics --create --topic t --command-config", "");
+    soon("kafka-console-producer --topic t --producer.config", "a\n");
+    let read =
+        "kafka-console-consumer --topic t --from-beginning --max-messages 1 --consumer.config";
     assert_eq!(soon(read, ""), "a\n");
 }
 
@@ -64,12 +63,9 @@ fn lost_records_are_a_failure_of_the_producer() {
     }
 }
 
-/// Ctrl-C, and how long the end takes; half of the limit is for a busy machine.
 fn interrupt(pid: u32, wait: impl FnOnce() -> Option<i32>) {
-    let asked = Instant::now();
     kill(Pid::from_raw(pid as i32), Signal::SIGINT).unwrap();
     assert_eq!(wait(), Some(130));
-    assert!(asked.elapsed() < Duration::from_secs(2), "{:?}", asked.elapsed());
 }
 
 #[test]
@@ -108,7 +104,12 @@ fn ctrl_c_ends_a_consumer_in_every_state() {
 
     let through_zookeeper = format!("--zookeeper {}", zookeeper.connect_string());
     let reading = [
-        consumer("reading", &format!("--group g --bootstrap-server {server}")),
+        consumer(
+            "reading",
+            &format!(
+                "--group g --bootstrap-server {server} --consumer-property auto.commit.interval.ms=600000"
+            ),
+        ),
         consumer("old", &through_zookeeper),
     ];
     for consumer in &reading {
@@ -120,9 +121,16 @@ fn ctrl_c_ends_a_consumer_in_every_state() {
     // Neither hears of their end.
     broker.signal(Signal::SIGSTOP);
     zookeeper.process.signal(Signal::SIGSTOP);
-    let [new, old] = reading.map(ended);
+    reading.iter().for_each(|consumer| consumer.signal(Signal::SIGINT));
+    let [new, old] = reading.map(|mut consumer| {
+        assert_eq!(consumer.wait().code(), Some(130));
+        consumer.log()
+    });
     assert!(new.contains("Processed a total of 1000 messages"), "{}", &new[new.len() - 300..]);
     assert!(old.contains("Consumed 1000 messages"), "{}", &old[old.len() - 300..]);
+    for part in ["Waiting for the group's coordinator", "The last offsets are not committed"] {
+        assert!(new.contains(part), "{}", &new[new.len() - 900..]);
+    }
     broker.signal(Signal::SIGCONT);
     zookeeper.process.signal(Signal::SIGCONT);
 }

@@ -2,7 +2,7 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, Lines, Write};
+use std::io::{BufRead, BufReader, Lines, Read, Write};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
@@ -202,6 +202,100 @@ fn signal_does_not_tear_a_large_record() {
     let_time_pass(Duration::from_millis(10));
 
     assert_eq!(std::io::read_to_string(output).unwrap().len(), record.len());
+}
+
+#[test]
+fn stalled_reader_delays_no_commit_and_only_a_later_ctrl_c_ends_the_wait() {
+    let scene = Scene::new(1);
+    // No pipe takes the second record.
+    let records = format!("first\n{}\n", "x".repeat(1_040_000));
+    run(scene.command("kafka-console-producer --topic t"), records.as_bytes()).success();
+
+    for (group, is_patient) in [("patient", true), ("impatient", false)] {
+        let line = format!(
+            "{CONSUMER} --group {group} --consumer-property auto.commit.interval.ms=600000"
+        );
+        let mut command = scene.command(&line);
+        let mut consumer =
+            Running(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
+        let pid = Pid::from_raw(consumer.0.id() as i32);
+        let mut output = consumer.0.stdout.take().unwrap();
+        output.read_exact(&mut [0; 7]).unwrap();
+
+        kill(pid, Signal::SIGTERM).unwrap();
+        let mut errors = BufReader::new(consumer.0.stderr.take().unwrap()).lines();
+        assert!(errors.any(|line| line.unwrap().contains("Waiting for the reader")));
+        wait_until("the commit", || scene.committed(group) == 1);
+
+        if is_patient {
+            kill(pid, Signal::SIGTERM).unwrap();
+            assert_eq!(std::io::read_to_string(output).unwrap().len(), records.len() - 7);
+        } else {
+            kill(pid, Signal::SIGINT).unwrap();
+        }
+        assert_eq!(consumer.wait_for_status(), Some(143));
+        assert_eq!(errors.any(|line| line.unwrap().contains("Processed a total")), is_patient);
+        assert_eq!(scene.committed(group), 1 + usize::from(is_patient));
+    }
+}
+
+#[test]
+fn share_consumer_accepts_exactly_the_records_that_it_has_written() {
+    let scene = Scene::with_records();
+    scene.ask("kafka-configs --alter --entity-type groups --entity-name q --add-config share.auto.offset.reset=earliest");
+    let line = "kafka-console-share-consumer --topic t --group q";
+    let mut consumer = scene.spawn(line, Stdio::piped());
+    let mut lines = consumer.lines().peekable();
+    assert!(lines.peek().is_some());
+    kill(Pid::from_raw(consumer.0.id() as i32), Signal::SIGTERM).unwrap();
+    consumer.wait_for_status();
+
+    let mut printed: Vec<usize> = lines.map(|line| line.unwrap().parse().unwrap()).collect();
+    let rest = scene.ask(&format!("{line} --max-messages {}", RECORDS - printed.len()));
+    printed.extend(rest.lines().map(|line| line.parse::<usize>().unwrap()));
+    printed.sort_unstable();
+    assert!(printed.into_iter().eq(0..RECORDS));
+}
+
+#[test]
+fn large_record_gets_its_turn_next_to_a_backlog() {
+    let scene = Scene::new(2);
+    let lines = "a\tsmall\n".repeat(200) + &format!("d\t{}\n", "x".repeat(5000));
+    let producer = "kafka-console-producer --topic t --property parse.key=true --batch-size 100";
+    run(scene.command(producer), lines.as_bytes()).success();
+    assert_eq!(scene.ends(), [200, 1]);
+
+    let line =
+        format!("{CONSUMER} --max-messages 100 --consumer-property max.partition.fetch.bytes=200");
+    assert!(scene.ask(&line).contains("xxx"));
+}
+
+#[test]
+fn mistakes_are_named_and_sync_stops_at_a_refused_line() {
+    let scene = Scene::new(1);
+    for (line, text) in [
+        ("kafka-console-consumer --topic t --partition 1", "partition t-1 does not exist"),
+        (
+            "kafka-console-consumer --topic t --partition 2 --offset 0",
+            "partition t-2 does not exist",
+        ),
+        (
+            "kafka-consumer-groups --group g --reset-offsets --topic t:9 --to-earliest --dry-run",
+            "partition t-9 does not exist",
+        ),
+        ("kafka-get-offsets --topic-partitions t:8", "t:8"),
+        ("kafka-topics --create --topic u --replica-assignment 0,7", "names broker 7"),
+    ] {
+        let tool = Process::spawn("tool", scene.command(line), &scene.dir.path().join("log"));
+        wait_until(text, || tool.log().contains(text));
+    }
+
+    let lines = format!("first\n{}\nlast\n", "x".repeat(2 << 20));
+    for (option, end) in [("--sync", 1), ("", 3)] {
+        let line = format!("kafka-console-producer --topic t --request-timeout-ms 60000 {option}");
+        assert_eq!(run(scene.command(&line), lines.as_bytes()).status.code(), Some(1));
+        assert_eq!(scene.ends(), [end]);
+    }
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod apaches_group_tools;
 mod backup;
 mod check_json;
+mod client_events;
 mod client_keys;
 mod concurrent_changes;
 mod default_trust;

@@ -1,0 +1,70 @@
+//! The way from the clients to one broker, which a test can watch and hold up.
+
+use std::io::{Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Condvar, Mutex};
+
+#[derive(Default)]
+pub(super) struct Traffic {
+    /// While it is set, answers are on their way from a distant broker.
+    pub(super) holds_answers: bool,
+    /// The next request with this text never arrives.
+    pub(super) swallows: Option<&'static str>,
+    /// Requests with this text wait.
+    pub(super) delays: Option<&'static str>,
+    /// the bytes of both directions
+    pub(super) carried: String,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Relay(Arc<(Mutex<Traffic>, Condvar)>);
+
+impl Relay {
+    pub(super) fn start(listener: TcpListener, broker: SocketAddr) -> Self {
+        let relay = Self::default();
+        let shared = relay.clone();
+        std::thread::spawn(move || {
+            for client in listener.incoming().map_while(Result::ok) {
+                let Ok(broker) = TcpStream::connect(broker) else { continue };
+                for (from, to, is_answer) in [(&client, &broker, false), (&broker, &client, true)] {
+                    let (from, to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+                    let relay = shared.clone();
+                    std::thread::spawn(move || relay.forward(from, to, is_answer));
+                }
+            }
+        });
+        relay
+    }
+
+    pub(super) fn with<T>(&self, change: impl FnOnce(&mut Traffic) -> T) -> T {
+        let result = change(&mut self.0.0.lock().unwrap());
+        self.0.1.notify_all();
+        result
+    }
+
+    fn forward(&self, mut from: TcpStream, mut to: TcpStream, is_answer: bool) {
+        let (traffic, changed) = &*self.0;
+        let mut buffer = vec![0; 1 << 16];
+        while let Ok(size @ 1..) = from.read(&mut buffer) {
+            let text = String::from_utf8_lossy(&buffer[..size]);
+            let is_held = |traffic: &mut Traffic| {
+                if is_answer {
+                    traffic.holds_answers
+                } else {
+                    traffic.delays.is_some_and(|delayed| text.contains(delayed))
+                }
+            };
+            let mut traffic = changed.wait_while(traffic.lock().unwrap(), is_held).unwrap();
+            traffic.carried.push_str(&text);
+            if traffic.swallows.take_if(|wanted| !is_answer && text.contains(*wanted)).is_some() {
+                continue;
+            }
+
+            drop(traffic);
+            if to.write_all(&buffer[..size]).is_err() {
+                break;
+            }
+        }
+        let _ = to.shutdown(Shutdown::Both);
+    }
+}

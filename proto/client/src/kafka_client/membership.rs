@@ -464,15 +464,21 @@ impl Membership {
 
         let incremental = self.incremental_heartbeat();
         let cluster = self.cluster.without_retries();
+        // The successor of a hung coordinator waits for one session, which may be shorter than the request's timeout.
+        let limit = self.options.session_timeout / 2;
         async move {
             let group = &request.group_id;
-            Ok(match incremental {
-                Some(request) => {
-                    Heartbeat::Incremental(call_coordinator(&cluster, group, &request).await?)
+            let answer = async {
+                if let Some(request) = &incremental {
+                    let answer = call_coordinator(&cluster, group, request).await;
+                    return answer.map(Heartbeat::Incremental);
                 }
-                None => Heartbeat::Classic(
-                    call_coordinator(&cluster, group, &request).await?.error_code,
-                ),
+                let answer = call_coordinator(&cluster, group, &request).await;
+                answer.map(|answer| Heartbeat::Classic(answer.error_code))
+            };
+            timeout(limit, answer).await.unwrap_or_else(|_| {
+                cluster.drop_coordinators();
+                Err(GroupError::refused(group, ErrorCode::REQUEST_TIMED_OUT, None))
             })
         }
     }

@@ -214,7 +214,7 @@ impl Cluster {
         state.passed_over = state.passed_over.wrapping_add(1);
     }
 
-    /// Gives up the connections to coordinators, so that no request waits behind an abandoned join.
+    /// Gives up the connections to coordinators, so that no request waits behind an abandoned one.
     pub(super) fn drop_coordinators(&self) {
         self.lock().connections.retain(|slot, _| !matches!(slot, Slot::Coordinator(_)));
     }

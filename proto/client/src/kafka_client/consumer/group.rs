@@ -14,7 +14,7 @@ use crate::kafka_client::assignor::Assignor;
 use crate::kafka_client::membership::{GroupError, Heartbeat};
 use crate::kafka_client::offsets::{TopicPartition, commit};
 
-/// The second one finds the successor of a coordinator that hangs.
+/// One heartbeat without an answer does not hold up the next one.
 const MAX_HEARTBEATS_IN_FLIGHT: usize = 2;
 /// The time for which a commit is repeated while the other members wait for a rebalance.
 const REBALANCE_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -431,6 +431,8 @@ impl Connection {
             ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::JoinGroup | ApiKey::SyncGroup => {
                 limited.await
             }
+            // The wait for a quota has its own report.
+            _ if !self.hold.remaining().is_zero() => limited.await,
             _ => {
                 let address = &self.address;
                 let ms = after.as_millis();

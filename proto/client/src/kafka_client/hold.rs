@@ -28,7 +28,7 @@ impl ThrottleDelay {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn remaining(&self) -> Duration {
+    pub(super) fn remaining(&self) -> Duration {
         let until = self.deadline();
         until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
     }

@@ -331,7 +331,9 @@ async fn choose_broker(
     match partitions.find(|one| one.partition_index == of.partition) {
         Some(one) if one.leader_id >= 0 => Ok(one.leader_id),
         Some(_) => Err(Failure(errors::message(ErrorCode::LEADER_NOT_AVAILABLE, None))),
-        None => Err(Failure(errors::message(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None))),
+        None => {
+            Err(Failure(format!("The partition {}-{} does not exist.", of.topic, of.partition)))
+        }
     }
 }
 
@@ -496,6 +498,14 @@ async fn partitions_to_search(
                 found.entry(broker).or_default().push(partition);
             }
         }
+    }
+
+    if found.is_empty() {
+        let topic = topic.map(|name| format!(" --topic {name}"));
+        let partition = options.partition.map(|index| format!(" --partition {index}"));
+        let broker = options.broker_id.map(|id| format!(" --broker-id {id}"));
+        let scope: String = [topic, partition, broker].into_iter().flatten().collect();
+        tracing::warn!("No partition matches{scope}, so nothing is searched.");
     }
     Ok(found)
 }

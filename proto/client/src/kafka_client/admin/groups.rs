@@ -11,7 +11,7 @@ use proto::kafka::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
-use proto::kafka::{ErrorCode, Request};
+use proto::kafka::{ErrorCode, Refusal, Request};
 
 use super::{AdminError, UNANSWERED};
 use crate::kafka_client::offsets::{
@@ -180,8 +180,12 @@ impl Cluster {
         let mut found = list_offsets(self, times.clone()).await?;
         let mut offsets = BTreeMap::new();
         for partition in times.into_keys() {
-            let offset = found.remove(&partition).ok_or(UNANSWERED)??;
-            offsets.insert(partition, offset);
+            let offset = found.remove(&partition).ok_or(UNANSWERED)?;
+            if let Err(code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) = offset {
+                let text = format!("The partition {}-{} does not exist.", partition.0, partition.1);
+                return Err(Refusal::new(code, text).into());
+            }
+            offsets.insert(partition, offset?);
         }
         Ok(offsets)
     }

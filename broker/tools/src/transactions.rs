@@ -171,7 +171,10 @@ async fn list_transactions(
         .map_err(|e| failed(&e))?;
     let mut all = Vec::new();
     for id in brokers {
-        let answer = cluster.call(Target::Broker(id), request).await.map_err(|e| failed(&e))?;
+        let answer = cluster.call_until(Target::Broker(id), request, |answer| {
+            Some(answer.error_code).filter(|code| *code == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
+        });
+        let answer = answer.await.map_err(|e| failed(&e))?;
         if answer.error_code.is_some() {
             return Err(failed(&errors::message(answer.error_code, None)));
         }

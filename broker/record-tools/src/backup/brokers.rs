@@ -480,6 +480,8 @@ impl Brokers {
         topic: CreatableTopic,
         validate_only: bool,
     ) -> Result<CreatableTopicResult, BackupError> {
+        // The controller may have moved since the last request.
+        self.fetch_metadata(None).await?;
         Ok(self.cluster.create_topic(topic, BROKER_TIMEOUT_MS, validate_only).await?)
     }
 

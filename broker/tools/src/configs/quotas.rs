@@ -238,7 +238,10 @@ async fn alter_credentials(
     });
     request.deletions = deletions.collect();
 
-    let response = cluster.call(Target::Controller, &request).await?;
+    let response = cluster.call_controller(&request, |response| {
+        response.results.iter().any(|result| result.error_code == ErrorCode::NOT_CONTROLLER)
+    });
+    let response = response.await?;
     let mut failed = response.results.iter();
     match failed.find(|result| result.error_code.is_some()) {
         Some(result) => {

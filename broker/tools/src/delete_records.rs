@@ -14,7 +14,6 @@ use kafka_record_tools::shared::options::{
     ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool,
 };
 use proto::kafka::{ErrorCode, Str};
-
 use proto_client::kafka_client::offsets::delete_records;
 
 const ABOUT: &str =

@@ -126,7 +126,7 @@ async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
     let has_all_topics = reset.reset_offsets().await?;
     let internal = reset.internal_topics()?;
     if !options.dry_run && !internal.is_empty() {
-        delete_topics(&reset.cluster.clone(), &internal).await?;
+        delete_topics(&reset.cluster, &internal).await?;
     }
 
     println!("Done.");

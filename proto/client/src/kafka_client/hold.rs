@@ -2,7 +2,6 @@
 //! broker answers first and then reads nothing from the connection for the time that the answer names (KIP-219).
 #![allow(clippy::disallowed_methods, reason = "a driver: waits by the clock")]
 
-use std::future::Future;
 use std::pin::pin;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};

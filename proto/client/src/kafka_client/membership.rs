@@ -2,7 +2,6 @@
 //! `AbstractCoordinator`, `ConsumerCoordinator`). `incremental` has the state of the new protocol. Never fetches records.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -536,9 +535,6 @@ impl Membership {
 
 /// The partitions of an assignment; none where it can't be read.
 pub fn partitions_of(assignment: &Bytes) -> Vec<TopicPartition> {
-    if assignment.is_empty() {
-        return Vec::new();
-    }
     let read = from_versioned_or_later::<ConsumerProtocolAssignment>(assignment);
     let shares = read.map(|a| a.assigned_partitions).unwrap_or_default();
     from_shares(shares).collect()

@@ -48,9 +48,8 @@ async fn group_by_leader<T: Copy>(
     cluster: &Cluster,
     partitions: &BTreeMap<TopicPartition, T>,
 ) -> Result<(BTreeMap<i32, Asked<T>>, Asked<ErrorCode>), CallError> {
-    let topics: Vec<Str> =
-        group_by_topic(partitions.iter().map(|(p, t)| (p.clone(), *t))).into_keys().collect();
-    let names: Vec<&str> = topics.iter().map(Str::as_str).collect();
+    let mut names: Vec<&str> = partitions.keys().map(|(topic, _)| topic.as_str()).collect();
+    names.dedup();
     let metadata = cluster.fetch_metadata(Some(&names)).await?;
     let mut led: BTreeMap<i32, Asked<T>> = BTreeMap::new();
     let mut without = Vec::new();
@@ -65,8 +64,7 @@ async fn group_by_leader<T: Copy>(
             }
             Some(_) => without.push((partition.clone(), ErrorCode::LEADER_NOT_AVAILABLE)),
             None => {
-                let error = topic.map_or(ErrorCode::NONE, |t| t.error_code);
-                let error = Some(error).filter(|e| e.is_some());
+                let error = topic.map(|t| t.error_code).filter(|e| e.is_some());
                 let error = error.unwrap_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
                 without.push((partition.clone(), error));
             }

@@ -3,7 +3,6 @@
 #![allow(clippy::disallowed_methods, reason = "a driver: goes by the clock")]
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};

@@ -191,21 +191,17 @@ impl Cluster {
     }
 
     pub async fn delete_group(&self, group: &str) -> Result<ErrorCode, AdminError> {
-        match self.connect_coordinator(group).await {
-            Ok(_) => {}
-            Err(AdminError::Refused(refusal)) => return Ok(refusal.code),
-            Err(error) => return Err(error),
-        }
-
         let request = DeleteGroupsRequest {
             groups_names: vec![group.into()],
             ..DeleteGroupsRequest::default()
         };
-        let response = self
-            .call_coordinator(group, &request, |r| r.results.first().map(|g| g.error_code))
-            .await?;
-        let result = response.results.first();
-        Ok(result.map_or(UNANSWERED, |r| r.error_code))
+        let response =
+            self.call_coordinator(group, &request, |r| r.results.first().map(|g| g.error_code));
+        match response.await {
+            Ok(response) => Ok(response.results.first().map_or(UNANSWERED, |r| r.error_code)),
+            Err(AdminError::Refused(refusal)) => Ok(refusal.code),
+            Err(error) => Err(error),
+        }
     }
 
     /// Error of the whole, and of each partition.

@@ -22,6 +22,7 @@ fn console_producer_has_the_partitioners_of_kafkas_jar() {
         ("keys", class("internals.Default"), 60..=60),
         ("sticky", class("UniformSticky"), 20..=59),
         ("ignored", "partitioner.ignore.keys=true".to_owned(), 20..=59),
+        ("keyless", "batch.size=16384 --property null.marker=k".to_owned(), 60..=60),
     ] {
         client.call(5, &create_on(topic, vec![vec![0]; 3])).unwrap();
         client.await_leaders(topic);

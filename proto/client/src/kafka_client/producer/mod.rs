@@ -183,7 +183,10 @@ impl Producer {
                 let reason = format!("Topic {} not present in metadata after {ms} ms.", self.topic);
                 return found.unwrap_or(Err(DeliveryError::Explained(reason)));
             }
-            self.next_sticky();
+            // Java's default partitioner stays after a pause, so a few typed lines keep their order.
+            if self.sticky_bytes == 0 || matches!(self.options.partitioner, Partitioner::Sticky) {
+                self.next_sticky();
+            }
         }
 
         let allowed = self.options.buffer_memory.saturating_sub(record.memory());

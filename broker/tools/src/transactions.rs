@@ -171,7 +171,10 @@ async fn list_transactions(
         .map_err(|e| failed(&e))?;
     let mut all = Vec::new();
     for id in brokers {
-        let answer = cluster.call(Target::Broker(id), request).await.map_err(|e| failed(&e))?;
+        let answer = cluster.call_until(Target::Broker(id), request, |answer| {
+            Some(answer.error_code).filter(|code| *code == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
+        });
+        let answer = answer.await.map_err(|e| failed(&e))?;
         if answer.error_code.is_some() {
             return Err(failed(&errors::message(answer.error_code, None)));
         }
@@ -331,7 +334,9 @@ async fn choose_broker(
     match partitions.find(|one| one.partition_index == of.partition) {
         Some(one) if one.leader_id >= 0 => Ok(one.leader_id),
         Some(_) => Err(Failure(errors::message(ErrorCode::LEADER_NOT_AVAILABLE, None))),
-        None => Err(Failure(errors::message(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None))),
+        None => {
+            Err(Failure(format!("The partition {}-{} does not exist.", of.topic, of.partition)))
+        }
     }
 }
 
@@ -496,6 +501,14 @@ async fn partitions_to_search(
                 found.entry(broker).or_default().push(partition);
             }
         }
+    }
+
+    if found.is_empty() {
+        let topic = topic.map(|name| format!(" --topic {name}"));
+        let partition = options.partition.map(|index| format!(" --partition {index}"));
+        let broker = options.broker_id.map(|id| format!(" --broker-id {id}"));
+        let scope: String = [topic, partition, broker].into_iter().flatten().collect();
+        tracing::warn!("No partition matches{scope}, so nothing is searched.");
     }
     Ok(found)
 }

@@ -2,7 +2,6 @@
 //! broker answers first and then reads nothing from the connection for the time that the answer names (KIP-219).
 #![allow(clippy::disallowed_methods, reason = "a driver: waits by the clock")]
 
-use std::future::Future;
 use std::pin::pin;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -28,7 +27,7 @@ impl ThrottleDelay {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn remaining(&self) -> Duration {
+    pub(super) fn remaining(&self) -> Duration {
         let until = self.deadline();
         until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
     }

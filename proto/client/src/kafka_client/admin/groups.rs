@@ -11,7 +11,7 @@ use proto::kafka::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
-use proto::kafka::{ErrorCode, Request};
+use proto::kafka::{ErrorCode, Refusal, Request};
 
 use super::{AdminError, UNANSWERED};
 use crate::kafka_client::offsets::{
@@ -180,28 +180,28 @@ impl Cluster {
         let mut found = list_offsets(self, times.clone()).await?;
         let mut offsets = BTreeMap::new();
         for partition in times.into_keys() {
-            let offset = found.remove(&partition).ok_or(UNANSWERED)??;
-            offsets.insert(partition, offset);
+            let offset = found.remove(&partition).ok_or(UNANSWERED)?;
+            if let Err(code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) = offset {
+                let text = format!("The partition {}-{} does not exist.", partition.0, partition.1);
+                return Err(Refusal::new(code, text).into());
+            }
+            offsets.insert(partition, offset?);
         }
         Ok(offsets)
     }
 
     pub async fn delete_group(&self, group: &str) -> Result<ErrorCode, AdminError> {
-        match self.connect_coordinator(group).await {
-            Ok(_) => {}
-            Err(AdminError::Refused(refusal)) => return Ok(refusal.code),
-            Err(error) => return Err(error),
-        }
-
         let request = DeleteGroupsRequest {
             groups_names: vec![group.into()],
             ..DeleteGroupsRequest::default()
         };
-        let response = self
-            .call_coordinator(group, &request, |r| r.results.first().map(|g| g.error_code))
-            .await?;
-        let result = response.results.first();
-        Ok(result.map_or(UNANSWERED, |r| r.error_code))
+        let response =
+            self.call_coordinator(group, &request, |r| r.results.first().map(|g| g.error_code));
+        match response.await {
+            Ok(response) => Ok(response.results.first().map_or(UNANSWERED, |r| r.error_code)),
+            Err(AdminError::Refused(refusal)) => Ok(refusal.code),
+            Err(error) => Err(error),
+        }
     }
 
     /// Error of the whole, and of each partition.

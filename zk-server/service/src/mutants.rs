@@ -96,6 +96,10 @@ pub enum Mutant {
     EpochWithoutHistory,
     /// members in doubt vote with their files while a voter is absent
     DoubtEndsWithoutAll,
+    /// a server that joins a later round keeps the ballots of the former one
+    KeepFormerBallots,
+    /// the overlay keeps the changes that the tree has applied
+    KeepAppliedChanges,
 }
 
 /// Whether one of the bugs is in that take a leader's lease away.

@@ -45,6 +45,18 @@ fn is_found_in(mutant: Mutant, scenario: &str, property: &str) {
 }
 
 #[test]
+#[should_panic = "only ballots of the present round count"]
+fn assertion_of_the_election_finds_ballots_of_a_former_round() {
+    found(Mutant::KeepFormerBallots, Plan::without_accidents);
+}
+
+#[test]
+#[should_panic = "the overlay has only the changes of open proposals"]
+fn assertion_of_the_core_finds_changes_that_outlast_their_commit() {
+    found(Mutant::KeepAppliedChanges, Plan::calm);
+}
+
+#[test]
 fn an_ack_before_the_log_is_synced() {
     is_found_by_scenario(Mutant::AckBeforeLog, 3023, "LoggedBeforeAck");
 }

@@ -11,6 +11,8 @@ mod expiries;
 pub(crate) mod forwards;
 mod growth;
 pub mod inspect;
+#[cfg(debug_assertions)]
+mod invariants;
 pub mod io;
 mod lease;
 pub mod namespaces;

@@ -224,12 +224,24 @@ impl Overlay {
     /// The transaction was applied: the tree has its changes now.
     pub(crate) fn on_applied(&mut self, zxid: i64) {
         while let Some(&(z, hash)) = self.order.front() {
-            if z > zxid {
+            if z > zxid || mutants::is_active(Mutant::KeepAppliedChanges) {
                 return;
             }
             self.order.pop_front();
             // Another path may have the same hash, but has an entry in `order` of its own.
             self.remove_change(hash, |e| e.hash == hash && e.change.zxid <= zxid);
+        }
+    }
+
+    /// Checks that each change belongs to one of the `proposed` zxids. Any other would decide the result of later writes.
+    #[cfg(debug_assertions)]
+    pub(super) fn check_invariants(&self, proposed: Option<std::ops::RangeInclusive<i64>>) {
+        assert!(self.undo.is_none(), "a multi is prepared within one input");
+        if let (Some((first, _)), Some((last, _))) = (self.order.front(), self.order.back()) {
+            let is_proposed = proposed.is_some_and(|all| all.contains(first) && all.contains(last));
+            assert!(is_proposed, "the overlay has only the changes of open proposals");
+        } else {
+            assert!(self.changes.is_empty() && self.owned.is_empty(), "each change has a zxid");
         }
     }
 

@@ -57,6 +57,12 @@ impl Proposals {
         self.bytes
     }
 
+    /// Returns the zxids from the oldest proposal to the newest.
+    #[cfg(debug_assertions)]
+    pub(super) fn zxids(&self) -> Option<std::ops::RangeInclusive<i64>> {
+        Some(self.queue.front()?.zxid.0..=self.queue.back()?.zxid.0)
+    }
+
     /// Returns the pending records, as they were appended.
     pub(crate) fn into_records(self) -> Vec<(Zxid, Bytes)> {
         let record = |p: Proposal| (p.zxid, p.record);

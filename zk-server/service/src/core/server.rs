@@ -288,6 +288,8 @@ impl Server {
         self.wake_throttled(out);
         self.end_turn(turn);
         self.flush(out);
+        #[cfg(debug_assertions)]
+        self.check_invariants();
     }
 
     pub fn mode(&self) -> Mode {

@@ -88,6 +88,8 @@ impl Table {
         let mut out = Vec::new();
         if let Some(election) = self.servers.get_mut(&id) {
             f(election, now, &mut out);
+            #[cfg(debug_assertions)]
+            election.check_invariants();
         }
         for effect in out {
             match effect {

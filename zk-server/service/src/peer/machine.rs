@@ -212,6 +212,7 @@ impl Peer {
     fn assert_invariants(&self) {
         use crate::core::io::Mode;
 
+        self.election.check_invariants();
         assert!(self.database().is_some(), "the database has an owner");
         assert!(self.effects.is_empty() && self.to_zab.is_empty());
         let Some(server) = self.server() else {

@@ -3,6 +3,8 @@
 
 mod doubt;
 mod empty;
+#[cfg(debug_assertions)]
+mod invariants;
 mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -422,7 +424,9 @@ impl Election {
         let ahead = round > self.round;
         if ahead {
             self.round = round;
-            looking.received.clear();
+            if !mutants::is_active(Mutant::KeepFormerBallots) {
+                looking.received.clear();
+            }
             looking.own.round = self.round;
             looking.yield_at = now.mono_us + self.passed_over.insist_us();
             looking.yields = 0;

@@ -116,6 +116,10 @@ pub enum Mutant {
     PurgeDuringAbsence,
     /// a follower purges the tombstones that its leader holds
     FollowerIgnoresHold,
+    /// an election by logs changes the leader or the ISR within one leader epoch
+    ElectInSameEpoch,
+    /// a follower takes all its records for committed
+    FollowerCommitsAlone,
 }
 
 #[cfg(debug_assertions)]

@@ -23,6 +23,8 @@
 //! - Apache's brokers and earlier versions do not report: their registration lacks `reports_logs`. One that is among the previous
 //!   members takes over from a last member that has lost power. An unclean election prefers them to an older or empty log.
 
+mod invariants;
+
 use std::collections::BTreeSet;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
@@ -213,11 +215,16 @@ pub(super) fn step(view: &View<'_>, now: &LeaderAndIsr) -> Step {
         view.elect(&mut next)
     };
 
-    if (next.leader, &next.isr) != (now.leader, &now.isr) {
+    let has_new_roles = (next.leader, &next.isr) != (now.leader, &now.isr);
+    if has_new_roles && !mutants::is_active(Mutant::ElectInSameEpoch) {
         next.leader_epoch = next.leader_epoch.next();
     }
-    debug_assert!(next.leader == NO_LEADER || next.reports.is_empty() || next == *now, "{next:?}");
-    Step { state: next, outcome, has_jumped }
+
+    let step = Step { state: next, outcome, has_jumped };
+    if cfg!(debug_assertions) {
+        view.check_step(now, &step);
+    }
+    step
 }
 
 impl View<'_> {

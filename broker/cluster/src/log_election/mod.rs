@@ -28,6 +28,7 @@
 //! | --- | --- |
 //! | `assess` | the verdict on one log. Pure |
 //! | `elect` | the next state of one partition, as one broker sees it. Pure |
+//! | `elect/invariants` | the checks of debug builds |
 //! | `startup`, `driver` | the steps before the registration, and after it |
 //! | `local_logs` | the interface to the shards and the disks |
 //! | `full_disk` | a broker with a full disk or a damaged log hands its partitions over |

@@ -8,6 +8,7 @@ use broker_storage::log::{
     DeletionNotes, Disk, EpochEntry, Isolation, LeadersStart, Log, LogError,
     begin_at_leaders_start, fall_behind_start, truncate_to,
 };
+use broker_storage::mutants::{self, Mutant};
 use broker_storage::partition::follower::{
     EpochEnd, OwnLog, Range, cut_by_epoch, cut_to_bounds, later_epoch,
 };
@@ -17,6 +18,7 @@ use proto::records::{BatchHeader, Batches, V2_OVERHEAD};
 use tracing::warn;
 
 use super::fork_search::{Comparison, compare_batches};
+use super::invariants::AllowedChange;
 use super::restored::{self, Verdict};
 
 /// One thing to do to one log.
@@ -109,6 +111,8 @@ pub(super) fn apply(
     now_ms: i64,
 ) -> Result<Done, LogError> {
     check_follower_epoch(partition, leader_epoch)?;
+    let allowed =
+        cfg!(debug_assertions).then(|| AllowedChange::new(&partition.log, leader_epoch, &work));
 
     let mut compared = true;
     let mut comparison = None;
@@ -143,10 +147,11 @@ pub(super) fn apply(
         } => {
             log.note_requested(requested_start);
             partition.note_deletions(&deletions, high_watermark)?;
+            let commits_alone = mutants::is_active(Mutant::FollowerCommitsAlone);
             partition.append_as_follower(
                 &records,
                 leader_epoch,
-                high_watermark,
+                if commits_alone { i64::MAX } else { high_watermark },
                 log_start,
                 now_ms,
             )?;
@@ -192,6 +197,9 @@ pub(super) fn apply(
     partition.log.confirm_below(0)?;
 
     let log = &partition.log;
+    if let Some(allowed) = allowed {
+        allowed.check(log);
+    }
     Ok(Done {
         log: OwnLog { start: log.log_start(), end: log.log_end(), last_epoch: log.latest_epoch() },
         compared,

@@ -3,6 +3,7 @@
 //! kafka.server.AbstractFetcherThread.
 
 mod comparisons;
+mod invariants;
 mod partition;
 
 use std::collections::BTreeSet;
@@ -372,7 +373,9 @@ impl Followers {
         }
 
         self.ready = ready;
-        debug_assert!(self.in_session <= self.partitions.len());
+        if cfg!(debug_assertions) {
+            self.check_invariants();
+        }
         if self.in_session == 0 {
             return None;
         }

@@ -56,6 +56,7 @@ pub mod fetcher;
 pub mod fetchers;
 mod followers;
 mod fork_search;
+mod invariants;
 mod lag_diagnosis;
 mod log_dirs;
 pub mod missed_deletions;

@@ -41,6 +41,19 @@ fn is_found_with(mutant: Option<Mutant>, issue: &str, change: fn(&mut Plan), pro
 }
 
 #[test]
+#[should_panic = "new roles have a new leader epoch"]
+fn assertion_of_log_elections_finds_a_reused_epoch() {
+    let scenario = Scenario::find("new-card").expect("a scenario of this name");
+    found(Some(Mutant::ElectInSameEpoch), |seed| scenario.plan(seed));
+}
+
+#[test]
+#[should_panic = "only the leader commits records"]
+fn assertion_of_replication_finds_a_follower_that_commits() {
+    found(Some(Mutant::FollowerCommitsAlone), Plan::calm);
+}
+
+#[test]
 fn replicas_that_purge_tombstones_during_an_absence() {
     is_found(Mutant::PurgeDuringAbsence, "long-absence", &[sim::brokers::repairs::RULE]);
 }

@@ -194,6 +194,26 @@ fn seeds_that_have_failed_once_pass() {
     }
 }
 
+/// Runs a seed that meets one of the limits of repairs in docs/reference/promises.md. If it passes, either that limit is gone,
+/// or the seed no longer has this damage.
+fn expect_other_records(seed: u64, partition: &str) {
+    let failure = World::new(Plan::random(seed)).run().expect_err("a known limit");
+    assert_eq!(failure.property, sim::brokers::rot::RULE, "{failure}");
+    assert!(failure.what.contains(&format!("serves other records of {partition} ")), "{failure}");
+}
+
+/// A flipped bit turns a batch's leader epoch into that of its neighbour. No checksum covers that field.
+#[test]
+fn flipped_leader_epoch_is_an_expected_failure() {
+    expect_other_records(1_798_850_591_748, "__consumer_offsets-0");
+}
+
+/// A replica loses both its file of epochs and the start of an epoch. A former leader then keeps an uncommitted record.
+#[test]
+fn two_damages_of_one_epoch_are_an_expected_failure() {
+    expect_other_records(1_798_860_064_044, "t-0");
+}
+
 /// Every event of a run, as it is printed, in other processes.
 #[test]
 fn the_same_seed_is_the_same_run_to_the_byte() {

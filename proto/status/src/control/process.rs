@@ -8,6 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, Uid, User};
 use proto_runtime::process::runner::Service;
 
+use super::{AWAIT_ADDRESSES, OPTION};
 use crate::tool::Kind;
 use crate::tool::config_file::read_properties;
 use crate::tool::process::{Invocation, ServerArguments, all_pids, identity, read_file};
@@ -33,6 +34,31 @@ impl RunningServer {
     pub fn read(service: Service, pid: u32) -> Option<Self> {
         let invocation = Invocation::read(pid)?;
         let arguments = ServerArguments::parse(&invocation.name, &invocation.words())?;
+        Self::new(service, pid, invocation, arguments)
+    }
+
+    /// Returns the processes in which start scripts wait for the addresses of their servers. The end of one ends its script.
+    pub fn waiting_starts(service: Service) -> Vec<Self> {
+        all_pids().filter_map(|pid| Self::read_start(service, pid)).collect()
+    }
+
+    fn read_start(service: Service, pid: u32) -> Option<Self> {
+        let invocation = Invocation::read(pid)?;
+        let servers_words = match invocation.words()[..] {
+            [program, OPTION, AWAIT_ADDRESSES, ref rest @ ..] => [&[program], rest].concat(),
+            [program, OPTION, "start", _home, file, ..] => vec![program, file],
+            _ => return None,
+        };
+        let arguments = ServerArguments::parse(&invocation.name, &servers_words)?;
+        Self::new(service, pid, invocation, arguments)
+    }
+
+    fn new(
+        service: Service,
+        pid: u32,
+        invocation: Invocation,
+        arguments: ServerArguments,
+    ) -> Option<Self> {
         let kind = match service {
             Service::Kafka => Kind::Broker,
             Service::ZooKeeper => Kind::ZooKeeper,

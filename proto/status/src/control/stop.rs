@@ -24,7 +24,9 @@ pub(super) fn stop_servers(service: Service, home: &Path, words: &[String]) -> b
         return false;
     };
 
-    let mut servers = RunningServer::all(service);
+    // A start may become a server between the two searches, but not the reverse.
+    let mut servers = RunningServer::waiting_starts(service);
+    servers.extend(RunningServer::all(service));
     let unit = DeployedUnit::find(service, home);
 
     // The unit of ZooKeeper runs the program of the package's other folder.

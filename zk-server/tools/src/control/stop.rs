@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
-use proto_runtime::process::runner::FIRST_PID;
+use proto_runtime::process::runner::{FIRST_PID, Service};
 use proto_status::control::{RunningServer, unit_of_main_process};
 
 use super::{Instance, POLL_INTERVAL, announce, fail};
@@ -16,32 +16,27 @@ const FAILED: &str = "FAILED TO STOP";
 
 pub(super) fn run(instance: &Instance<'_>) -> ExitCode {
     announce("Stopping zookeeper");
+    if let Some(server) = instance.recorded_server() {
+        return stop_process(instance, &server);
+    }
+
+    // A start that waits for its address has no pid file yet.
+    let mut starts = RunningServer::waiting_starts(Service::ZooKeeper);
+    starts.retain(|start| start.serves_file(instance.config));
+    if let Err(reason) = starts.iter().try_for_each(|start| end_process(instance, start)) {
+        return fail(FAILED, &reason);
+    }
+
+    // One of them may just have started its server.
     match instance.recorded_server() {
         Some(server) => stop_process(instance, &server),
-        None => stop_unrecorded(instance),
+        None => stop_unrecorded(instance, !starts.is_empty()),
     }
 }
 
 fn stop_process(instance: &Instance<'_>, server: &RunningServer) -> ExitCode {
-    let pid = server.pid;
-    if server.signal(Some(Signal::SIGTERM)).is_err() {
-        let owner = server.owner();
-        let reason =
-            format!("process {pid} belongs to {owner}: stop it as that user, or with sudo");
+    if let Err(reason) = end_process(instance, server) {
         return fail(FAILED, &reason);
-    }
-
-    let begun = Instant::now();
-    while !server.has_ended() {
-        if begun.elapsed() >= STOP_TIMEOUT {
-            let reason = format!(
-                "process {pid} has not ended within {} seconds of the signal: its log is in {}",
-                STOP_TIMEOUT.as_secs(),
-                instance.log_dir().display()
-            );
-            return fail(FAILED, &reason);
-        }
-        std::thread::sleep(POLL_INTERVAL);
     }
 
     instance.remove_pid_file();
@@ -49,8 +44,32 @@ fn stop_process(instance: &Instance<'_>, server: &RunningServer) -> ExitCode {
     ExitCode::SUCCESS
 }
 
+/// Signals a process and waits for its end. An error is the reason why it still runs.
+fn end_process(instance: &Instance<'_>, server: &RunningServer) -> Result<(), String> {
+    let pid = server.pid;
+    if server.signal(Some(Signal::SIGTERM)).is_err() {
+        let owner = server.owner();
+        return Err(format!(
+            "process {pid} belongs to {owner}: stop it as that user, or with sudo"
+        ));
+    }
+
+    let begun = Instant::now();
+    while !server.has_ended() {
+        if begun.elapsed() >= STOP_TIMEOUT {
+            return Err(format!(
+                "process {pid} has not ended within {} seconds of the signal: its log is in {}",
+                STOP_TIMEOUT.as_secs(),
+                instance.log_dir().display()
+            ));
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
+}
+
 /// Handles a stop for which the pid file names no server. As with Apache's script, that alone is not a failure.
-fn stop_unrecorded(instance: &Instance<'_>) -> ExitCode {
+fn stop_unrecorded(instance: &Instance<'_>, has_ended_start: bool) -> ExitCode {
     if instance.unit().is_some_and(|unit| unit.stop()) {
         out!("STOPPED");
         return ExitCode::SUCCESS;
@@ -60,6 +79,11 @@ fn stop_unrecorded(instance: &Instance<'_>) -> ExitCode {
     let server = instance.find_server();
     if let (Some(_), Some(server)) = (instance.unit(), &server) {
         return stop_process(instance, server);
+    }
+
+    if has_ended_start && server.is_none() {
+        out!("STOPPED");
+        return ExitCode::SUCCESS;
     }
 
     let other = server.map(|server| server.pid);

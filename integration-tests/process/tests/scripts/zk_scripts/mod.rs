@@ -137,6 +137,35 @@ fn starts_show_their_wait_for_a_misspelt_host_and_fail_after_a_minute() {
     assert!(!at.path("data").exists(), "a start has made a lock or a pid file");
 }
 
+#[test]
+fn stop_scripts_end_a_start_that_waits_for_its_address() {
+    let at = Installed::new("clientPortAddress=no..name");
+    let of_broker =
+        "log.dirs=data\nzookeeper.connect=127.0.0.1:1\nlisteners=PLAINTEXT://no..name:9092";
+    fs::write(at.path("broker"), of_broker).unwrap();
+
+    let of_kafka = |line: &str| format!("../../kafka/bin/{line}");
+    let pairs = [
+        ["zkServer.sh start", "zkServer.sh stop"].map(str::to_owned),
+        ["zookeeper-server-start.sh -daemon zookeeper/conf/zoo.cfg", "zookeeper-server-stop.sh"]
+            .map(of_kafka),
+        ["kafka-server-start.sh -daemon broker", "kafka-server-stop.sh"].map(of_kafka),
+        ["kafka-server-start.sh broker", "kafka-server-stop.sh"].map(of_kafka),
+    ];
+    for (index, [line, stop]) in pairs.iter().enumerate() {
+        let mut command = at.command(line);
+        command.current_dir(at.dir.path());
+        let mut start = Process::spawn(line, command, &at.path(&format!("{index}.out")));
+        wait_until(line, || start.log().contains("The start waits up to 60 s"));
+
+        let output = at.run(stop).success();
+        assert!(!output.contains("to stop"), "{line}: {output}");
+        start.wait();
+        assert!(!start.log().contains("after 60 s"), "{line}: {}", start.log());
+        assert!(at.run(stop).stdout.contains("to stop"), "{line} has left a server");
+    }
+}
+
 /// A terminal or a script in ISO-8859-1.
 #[test]
 fn an_argument_that_is_not_utf_8_is_refused_with_a_sentence() {
@@ -608,8 +637,15 @@ fn an_installation_of_apaches_is_kept() {
         run(install, b"").success()
     };
     let kept = format!("kept in {}/kafka/bin.apache.", over.display());
-    assert!(install().contains(&kept));
-    assert!(!install().contains(&kept), "the second time they are ours");
+    let advice = "copy conf/zoo_sample.cfg";
+    let first = install();
+    assert!(first.contains(&kept) && first.contains(advice), "{first}");
+
+    fs::write(over.join("zookeeper/conf/zoo.cfg"), "clientPort=2").unwrap();
+    let second = install();
+    assert!(!second.contains(&kept), "the second time they are ours");
+    assert!(!second.contains(advice), "that would overwrite zoo.cfg");
+
     let text = |file: &str| fs::read_to_string(over.join(file)).unwrap();
     assert_eq!(text("kafka/bin.apache/kafka-topics.sh"), "theirs");
     let class = |class: &str| {

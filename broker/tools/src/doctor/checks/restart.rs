@@ -2,7 +2,8 @@
 
 use proto_status::cluster::outage::is_same_host;
 use proto_status::cluster::{Server, State};
-use proto_status::doctor::facts::{Facts, Kind, Partition, Topic, host_of};
+use proto_status::doctor::facts::{Facts, Kafka, Kind, LogDir, Partition, Topic, host_of};
+use proto_status::findings::damage::{Range, RangeState};
 use proto_status::findings::{Finding, Rule};
 
 use super::access::check_kafka_rights;
@@ -58,7 +59,33 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
             format!("each stop of broker {id} stops acks=all on {names}: no replica is spare");
         Rule::Restart.warning(sentence, add_replicas_command(facts, "TOPIC"))
     });
-    now.into_iter().chain(always).chain(check_ensemble(facts, id)).collect()
+    [now, always, check_copies(kafka, id), check_ensemble(facts, id)]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+/// A replica stays in the ISR while it is repaired or copied again, and broker `id` may have its only source.
+fn check_copies(kafka: &Kafka, id: i32) -> Option<Finding> {
+    let own_dirs = kafka.log_dirs.iter().filter(|dir| dir.broker == id);
+    let is_shared =
+        |name: &(String, i32)| own_dirs.clone().any(|dir| dir.partitions.contains_key(name));
+    let is_being_copied = |range: &Range| {
+        range.state == RangeState::Pending && is_shared(&(range.topic.clone(), range.partition))
+    };
+    let may_need_source = |dir: &&LogDir| {
+        let Some(status) = &dir.scrub else { return false };
+
+        // The copy of a compacted log has no range, so the answer does not name its partition.
+        let may_copy_log = status.has_open_work && dir.partitions.keys().any(is_shared);
+        may_copy_log || status.ranges.iter().any(is_being_copied)
+    };
+
+    let other = kafka.log_dirs.iter().filter(|dir| dir.broker != id).find(may_need_source)?.broker;
+    let sentence = format!(
+        "broker {other} still checks or copies a log, and may need the replica of broker {id}"
+    );
+    Some(Rule::Restart.error(sentence, format!("kafka-doctor.sh --restart {id} --wait")))
 }
 
 /// Returns the id of the ZooKeeper server on a broker's machine, or `None` if neither the files nor the names show it.

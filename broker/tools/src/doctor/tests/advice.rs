@@ -1,6 +1,7 @@
 //! Findings and commands that depend on the situation: none may be false there.
 
 use proto_status::doctor::merge_equal;
+use proto_status::findings::damage::{DirStatus, Range, RangeState};
 use proto_status::findings::problems::Problem;
 
 use super::*;
@@ -203,5 +204,43 @@ fn files_of_different_clusters_are_not_compared() {
         let text = format!("broker.id=9\nzookeeper.connect={connect}\nlog.retention.hours=1\n");
         facts.machines[0].files.push(super::file(Kind::Broker, "other.properties", &text));
         assert_eq!(texts(&facts).contains("the default of retention.ms"), is_compared, "{connect}");
+    }
+}
+
+#[test]
+fn restart_waits_for_a_copy_that_may_need_the_broker() {
+    let copy = || DirStatus { has_open_work: true, ..DirStatus::default() };
+    let range = |state| {
+        let range = Range {
+            topic: "test".into(),
+            partition: 0,
+            first_offset: 5,
+            last_offset: 9,
+            reason: String::new(),
+            state,
+        };
+        DirStatus { ranges: vec![range], ..DirStatus::default() }
+    };
+
+    // the status of broker 1, the topic of broker 2, the broker that stops, and whether it has to wait
+    for (status, topic, id, must_wait) in [
+        (copy(), "test", 2, true),
+        (copy(), "other", 2, false),
+        (copy(), "test", 1, false),
+        (range(RangeState::Pending), "test", 2, true),
+        (range(RangeState::Pending), "other", 2, false),
+        (range(RangeState::Lost), "test", 2, false),
+    ] {
+        let mut facts = sound();
+        facts.restart = Some(id);
+        let dirs = &mut kafka(&mut facts).log_dirs;
+        *dirs = vec![dirs[0].clone(); 2];
+        dirs[0].partitions = [(("test".to_owned(), 0), 1)].into();
+        dirs[0].scrub = Some(status);
+        dirs[1].broker = 2;
+        dirs[1].partitions = [((topic.to_owned(), 0), 1)].into();
+
+        let text = texts(&facts);
+        assert_eq!(text.contains("1 still checks or copies a log"), must_wait, "{topic}: {text}");
     }
 }

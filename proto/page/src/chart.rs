@@ -60,7 +60,12 @@ impl Unit {
 
     /// The end of the vertical axis: a round number that is at least `peak`.
     fn axis_end(self, peak: f32) -> f32 {
-        let least = if self == Self::Milliseconds { 0.1 } else { 1.0 };
+        let least = match self {
+            Self::Count => 1.0,
+            // The tick in the middle has to be a whole number of bytes.
+            Self::Bytes => 10.0,
+            Self::Milliseconds => 0.1,
+        };
         let peak = peak.max(least);
         let scale = match self {
             Self::Bytes => 1024f32.powf((peak.log2() / 10.0).floor()),
@@ -204,6 +209,16 @@ mod tests {
         assert_eq!(end(Unit::Count, 7.0), "10");
         assert_eq!(end(Unit::Bytes, 28.4 * 1024.0 * 1024.0), "30 MiB");
         assert_eq!(end(Unit::Milliseconds, 0.42), "0.5 ms");
+    }
+
+    #[test]
+    fn axis_of_few_bytes_has_whole_ticks() {
+        for peak in [0.0, 0.4, 2.5, 4.0] {
+            let lines = vec![("broker 1".to_owned(), vec![Some(peak)])];
+            let chart = Chart { title: "In", unit: Unit::Bytes, lines };
+            let html = render_charts(&[chart], &[], "", 0).into_string();
+            assert!(html.contains("<small>10 B</small><small>5 B</small><small>0 B<"), "{html}");
+        }
     }
 
     #[test]

@@ -193,6 +193,7 @@ impl Machines {
     /// Waits until broker `id` says that the partition waits for broker `awaited` alone. Returns that line.
     fn await_wait(&self, id: i32, awaited: i32) -> String {
         let line = self.await_line(id, &format!("waits for the log of broker {awaited}."));
+        assert!(line.contains(&format!("{awaited}. Start ")), "the safe advice is first: {line}");
         wait_until("the partition to have no leader", || {
             self.state().is_some_and(|(leader, _)| leader < 0)
         });

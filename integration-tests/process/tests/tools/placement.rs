@@ -246,7 +246,9 @@ fn dead_broker_is_drained_and_unsafe_plans_are_refused() {
     wait_for_brokers(2);
     let drain = format!("reassign-partitions --drain 3 --execute --throttle {FAST}");
     tools.prints(&drain, 1, &["Topic stuck has 3 replicas"]);
-    let shrink = format!("topics --alter --topic stuck --replication-factor 2 --throttle {FAST}");
+    let shrink = "topics --alter --topic stuck --replication-factor 2";
+    tools.prints(shrink, 0, &["Replication is throttled for stuck."]);
+    let shrink = format!("{shrink} --throttle {FAST}");
     tools.prints(&shrink, 0, &["Topic stuck has the replication factor 2."]);
     tools.wait_for_counts("stuck", [1, 1, 0]);
     tools.prints(&drain, 1, &["1 partition without a leader: alone-0.", "kafka-recover.sh"]);

@@ -401,6 +401,16 @@ mod tests {
     }
 
     #[test]
+    fn start_of_an_outage_is_only_an_upper_bound() {
+        let down = Rule::BrokerDown.error("Broker 3 is down.", "start it");
+        let mut findings = [Finding { since_ms: Some(0), ..down }];
+        explain(&mut findings, Some(&cluster_with("t", &[1, 2], Some(2))), &[], 0);
+
+        let sentence = &findings[0].cause.as_ref().unwrap().sentence;
+        assert!(sentence.contains(" or earlier. "), "{sentence}");
+    }
+
+    #[test]
     fn verdict_promises_no_writes_to_a_full_disk() {
         let mut cluster = cluster_with("t", &[1, 2], Some(2));
         let full = LogDir { shortage: Some(Shortage::Inodes), ..LogDir::default() };

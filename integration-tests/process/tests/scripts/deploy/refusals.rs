@@ -166,6 +166,18 @@ fn each_failure_of_ssh_has_its_own_remedy() {
     }
 }
 
+#[test]
+fn revocation_next_to_a_dead_machine_names_another_way() {
+    let dir = tempfile::tempdir().unwrap();
+    let issued = dir.path().join("users/.issued");
+    fs::create_dir_all(&issued).unwrap();
+    fs::write(issued.join("laptop"), "01\n").unwrap();
+
+    let printed =
+        run_with_program(dir.path(), "ssh", "exit 255", &["a", "--remove-client", "laptop"]);
+    assert!(printed.contains("--remove --force --allow-principal User:CN=laptop"), "{printed}");
+}
+
 /// Runs `deploy.sh` with a script in the place of a program, and returns all that it has printed.
 fn run_with_program(dir: &Path, name: &str, script: &str, options: &[&str]) -> String {
     fs::write(dir.join(name), format!("#!/bin/sh\n{script}\n")).unwrap();

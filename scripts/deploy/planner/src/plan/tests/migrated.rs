@@ -2,7 +2,7 @@
 
 use super::model::World;
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Options, Part, SERVICES, ServerLayout};
+use crate::facts::{Options, Part, Runs, SERVICES, ServerLayout, WayBack};
 use crate::health::Partition;
 use crate::plan::{Step, plan};
 use crate::saved::SavedCluster;
@@ -158,4 +158,17 @@ fn restore_refuses_a_card_on_which_the_saved_hosts_mean_other_addresses() {
     let problems = world.run(&options, usize::MAX).unwrap_err().concat();
     assert!(problems.contains("pi0: the backup has it at 10.9.0.0"), "{problems}");
     assert!(problems.contains("pi1: its broker listens on its name"), "{problems}");
+}
+
+#[test]
+fn takeover_without_a_way_back_is_announced() {
+    let mut world = World::running(3, false);
+    let notes =
+        |world: &World| plan(&world.machines(), &Options::default()).unwrap().notes.concat();
+    world.facts(1).kafka.runs = Some(Runs::Apache);
+    world.facts(1).kafka.way_back = Some(WayBack::Script);
+    assert!(!notes(&world).contains("--back-to-apache will refuse"));
+
+    world.facts(1).kafka.way_back = None;
+    assert!(notes(&world).contains("pi1: --back-to-apache will refuse"));
 }

@@ -147,7 +147,11 @@ async fn find_taken_end_points(
     info: &BrokerInfo,
 ) -> Result<Option<(i32, String)>, StartError> {
     for (other, theirs) in read_registrations(client, false).await.map_err(to_start_error)? {
-        let Some(theirs) = theirs.filter(|_| other != id) else { continue };
+        if other == id {
+            continue;
+        }
+
+        let Some(theirs) = theirs else { continue };
         let common = common_end_points(info, &theirs);
         if !common.is_empty() {
             return Ok(Some((other, common)));

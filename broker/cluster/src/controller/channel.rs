@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use super::remote::{Dialer, Remote};
-use super::{ControlRequest, Event, LiveBroker};
+use super::{ClearedOffsets, ControlRequest, Event, LiveBroker};
 use crate::dial::Timeouts;
 use crate::replication::fence::StopOrder;
 
@@ -119,12 +119,12 @@ pub fn cleared_offsets(
     answer: &UpdateMetadataResponse,
 ) -> Option<Event> {
     let topics = deleted_topics(request);
-    let lines = match answer.error_code {
-        ErrorCode::NONE => Extension::ClearedOffsets.read(&answer.unknown_tags),
-        _ => Some(""),
+    let cleared = match Extension::ClearedOffsets.read(&answer.unknown_tags) {
+        _ if answer.error_code != ErrorCode::NONE => ClearedOffsets::Refused,
+        Some(text) => ClearedOffsets::In(text.lines().flat_map(str::parse).collect()),
+        None => ClearedOffsets::Unreported,
     };
-    let partitions = lines.map(|text| text.lines().flat_map(str::parse).collect());
-    (!topics.is_empty()).then_some(Event::OffsetsCleared { broker, topics, partitions })
+    (!topics.is_empty()).then_some(Event::OffsetsCleared { broker, topics, cleared })
 }
 
 /// The partitions of an answer. From version 5 on it has the ids of topics in place of their names.

@@ -15,6 +15,7 @@ use broker_common::zk::log_reports::Report;
 use proto::kafka::ErrorCode;
 use tracing::warn;
 
+use super::ClearedOffsets;
 use super::changes::DeletionStep;
 use super::event::{Effect, MissedDeletion, Write};
 use super::machine::Controller;
@@ -256,14 +257,12 @@ impl Controller {
         &mut self,
         broker: BrokerId,
         topics: &BTreeSet<String>,
-        partitions: Option<&BTreeSet<i32>>,
+        cleared: &ClearedOffsets,
         out: &mut Vec<Effect>,
     ) {
         let coordinators = self.find_coordinators();
-        let is_cleared = |index: &i32| {
-            coordinators.get(index) == Some(&broker)
-                && partitions.is_none_or(|all| all.contains(index))
-        };
+        let is_cleared =
+            |index: &i32| coordinators.get(index) == Some(&broker) && cleared.covers(*index);
         for name in topics {
             let Some(deletion) = self.deletions.topics.get_mut(name.as_str()) else { continue };
             deletion.notified.remove(&broker);

@@ -51,9 +51,8 @@ pub enum Event {
     Written(Vec<(Write, WriteResult)>),
     /// a broker's answer to StopReplica with deletion: partition, error
     Stopped { broker: BrokerId, results: Vec<(TopicPartition, ErrorCode)> },
-    /// a broker's answer to the deletion of topics: these partitions of `__consumer_offsets` are rid of their offsets.
-    /// `None`: the broker is Apache's or an earlier version, which does not report that
-    OffsetsCleared { broker: BrokerId, topics: BTreeSet<String>, partitions: Option<BTreeSet<i32>> },
+    /// a broker's answer to the deletion of topics
+    OffsetsCleared { broker: BrokerId, topics: BTreeSet<String>, cleared: ClearedOffsets },
     /// time to ask the coordinators again that have not cleared their offsets
     RepeatDeletions,
     /// a broker has left too many requests unread, so its queue was dropped
@@ -156,4 +155,25 @@ pub enum Effect {
     CheckCopies(Copies),
     /// deliver [`Event::RepeatDeletions`] after this time
     RepeatDeletionsAfter(Duration),
+}
+
+/// A coordinator's answer about the committed offsets of deleted topics.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ClearedOffsets {
+    /// The offsets are gone from these partitions of `__consumer_offsets`.
+    In(BTreeSet<i32>),
+    /// The broker is Apache's or an earlier version, so no report will follow.
+    Unreported,
+    Refused,
+}
+
+impl ClearedOffsets {
+    /// Whether a deletion need not wait any longer for this partition of `__consumer_offsets`.
+    pub(super) fn covers(&self, index: i32) -> bool {
+        match self {
+            Self::In(partitions) => partitions.contains(&index),
+            Self::Unreported => true,
+            Self::Refused => false,
+        }
+    }
 }

@@ -161,8 +161,8 @@ impl Controller {
                 }
             }
             Event::Stopped { broker, results } => self.on_replicas_stopped(broker, results, out),
-            Event::OffsetsCleared { broker, topics, partitions } => {
-                self.on_offsets_cleared(broker, &topics, partitions.as_ref(), out)
+            Event::OffsetsCleared { broker, topics, cleared } => {
+                self.on_offsets_cleared(broker, &topics, &cleared, out)
             }
             Event::RepeatDeletions => self.repeat_deletions(out),
             Event::ControlledShutdown(broker) => self.controlled_shutdown(broker, out),

@@ -80,7 +80,7 @@ use broker_common::zk::json;
 pub use changes::lost_broker;
 pub use context::LiveBroker;
 pub use event::{
-    ControlRequest, Copies, Effect, Event, Loaded, MissedDeletion, Reassignments,
+    ClearedOffsets, ControlRequest, Copies, Effect, Event, Loaded, MissedDeletion, Reassignments,
     SubmittedIsrChange, Write, WriteResult,
 };
 pub use machine::{Controller, Rules};

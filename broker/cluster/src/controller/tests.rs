@@ -447,7 +447,7 @@ fn name_stays_taken_until_the_present_coordinator_has_cleared_its_offsets() {
     let cleared = |broker, partitions: &[i32]| Event::OffsetsCleared {
         broker: BrokerId(broker),
         topics: ["t".to_owned()].into(),
-        partitions: Some(partitions.iter().copied().collect()),
+        cleared: super::ClearedOffsets::In(partitions.iter().copied().collect()),
     };
     world.on(Event::Deletions(vec!["t".into()]));
     let results = vec![(TopicPartition::new("t", 0), ErrorCode::NONE)];

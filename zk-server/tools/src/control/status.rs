@@ -34,8 +34,10 @@ pub(super) fn run(instance: &Instance<'_>) -> ExitCode {
     let answer = answer.trim_end();
     if !answer.is_empty() {
         err!("But it answers: {answer}; see the newest lines in {}", instance.log_dir().display());
-    } else if let Some(reason) = find_kept_certificate(instance).filter(|_| *is_secure) {
-        err!("But it runs: this command connects with the key store, and {reason}");
+    } else if *is_secure {
+        if let Some(reason) = find_kept_certificate(instance) {
+            err!("But it runs: this command connects with the key store, and {reason}");
+        }
     }
     ExitCode::FAILURE
 }

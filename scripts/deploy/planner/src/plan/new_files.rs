@@ -239,47 +239,56 @@ impl Layout<'_> {
             } else {
                 broker.settings.clone()
             };
-            // Followers adopt the deletions of their leader.
-            let deleting = keys::deleting(Data::Records).map(|key| key.name);
-            for key in deleting.filter(|key| *key != DISK_LIMIT_KEY) {
-                let differs = |m: &usize| self.settings(*m, Kafka).get(key) != own.get(key);
-                let Some(other) = self.donors(Kafka).into_iter().find(differs) else { continue };
-                let [own, theirs] = [&own, self.settings(other, Kafka)]
-                    .map(|all| all.get(key).unwrap_or("not set"));
-                self.refuse(n, format!(
-                    "{key} would be {own} here, and is {theirs} on {}. One broker could delete records that another keeps. \
-                     Give all brokers the same line",
-                    self.name(other)
-                ));
-            }
-
-            let limit = own.get(DISK_LIMIT_KEY);
-            let has_other_limit = |m| self.settings(m, Kafka).get(DISK_LIMIT_KEY) != limit;
-            if self.is_new(n, Kafka)
-                && broker.settings.get(DISK_LIMIT_KEY).is_none()
-                && self.donors(Kafka).into_iter().any(has_other_limit)
-            {
-                self.refuse(n, format!(
-                    "the other brokers differ in {DISK_LIMIT_KEY}. Write that line into {} there, with -1 for no limit",
-                    broker.layout.config
-                ));
-            }
-
-            if self.settings(donor, Kafka).get("broker.rack").is_some()
-                && own.get("broker.rack").is_none()
-            {
-                self.refuse(
-                    n,
-                    format!(
-                        "the other brokers have a broker.rack. Write that line into {} there",
-                        broker.layout.config
-                    ),
-                );
-            }
+            self.check_deleting_keys(n, &own);
+            self.check_disk_limit(n, &own);
+            self.check_rack(n, &own, donor);
         }
 
         for service in SERVICES {
             self.note_donor(service);
+        }
+    }
+
+    /// Returns a broker whose value of `key` is not that in `own`.
+    fn find_differing_donor(&self, own: &Settings, key: &str) -> Option<usize> {
+        let differs = |donor: &usize| self.settings(*donor, Kafka).get(key) != own.get(key);
+        self.donors(Kafka).into_iter().find(differs)
+    }
+
+    /// Followers adopt the deletions of their leader, so all brokers need the same rules.
+    fn check_deleting_keys(&mut self, n: usize, own: &Settings) {
+        let deleting = keys::deleting(Data::Records).map(|key| key.name);
+        for key in deleting.filter(|key| *key != DISK_LIMIT_KEY) {
+            let Some(other) = self.find_differing_donor(own, key) else { continue };
+            let [own, theirs] =
+                [own, self.settings(other, Kafka)].map(|all| all.get(key).unwrap_or("not set"));
+            self.refuse(n, format!(
+                "{key} would be {own} here, and is {theirs} on {}. One broker could delete records that another keeps. \
+                 Give all brokers the same line",
+                self.name(other)
+            ));
+        }
+    }
+
+    fn check_disk_limit(&mut self, n: usize, own: &Settings) {
+        let broker = self.server(n, Kafka);
+        let is_inherited = self.is_new(n, Kafka) && broker.settings.get(DISK_LIMIT_KEY).is_none();
+        if is_inherited && self.find_differing_donor(own, DISK_LIMIT_KEY).is_some() {
+            self.refuse(n, format!(
+                "the other brokers differ in {DISK_LIMIT_KEY}. Write that line into {} there, with -1 for no limit",
+                broker.layout.config
+            ));
+        }
+    }
+
+    fn check_rack(&mut self, n: usize, own: &Settings, donor: usize) {
+        let has_rack = |settings: &Settings| settings.get("broker.rack").is_some();
+        if has_rack(self.settings(donor, Kafka)) && !has_rack(own) {
+            let config = &self.server(n, Kafka).layout.config;
+            let problem = format!(
+                "the other brokers have a broker.rack. Write that line into {config} there"
+            );
+            self.refuse(n, problem);
         }
     }
 

@@ -75,34 +75,57 @@ pub(super) fn is_old_enough(age_ms: i64, min_age_ms: i64) -> bool {
     min_age_ms == 0 || age_ms > min_age_ms
 }
 
-/// Returns an action for each log, and the bytes that all logs have after them.
-pub(super) fn plan(budget: Budget, logs: &[LogUsage]) -> (Vec<Action>, u64) {
-    let mut used: u64 = logs.iter().map(|log| log.bytes).sum();
-    let limited: u64 =
-        logs.iter().filter(|log| log.candidates.is_some()).map(|log| log.bytes).sum();
-    let allowed = budget.allowed(logs);
-    let room = allowed.saturating_sub(used - limited).max(limited);
+/// The sizes of a directory's logs before any deletion.
+struct Totals {
+    all_bytes: u64,
+    /// The bytes of the logs to which the limit applies.
+    limited_bytes: u64,
+    /// The bytes of their stable segments.
+    deletable_bytes: u64,
+    /// The bytes that all logs together may have.
+    allowed_bytes: u64,
+}
 
-    // Only whole segments are deleted, so each log rolls at a fraction of its share of the space.
-    let should_roll = |log: &LogUsage| {
-        let share = log.bytes as f64 / limited.max(1) as f64;
-        let segment_bytes = (share * room as f64) as u64 / SEGMENTS_PER_LOG;
-        log.candidates.is_some() && log.active_bytes >= segment_bytes.max(MIN_ROLLED_BYTES)
-    };
-    let mut actions = Vec::from_iter(
-        logs.iter().map(|log| Action { delete_to: None, should_roll: should_roll(log) }),
-    );
-    if used <= allowed {
-        return (actions, used);
+impl Totals {
+    fn new(budget: Budget, logs: &[LogUsage]) -> Self {
+        let limited = logs.iter().filter(|log| log.candidates.is_some());
+        let deletable = logs.iter().flat_map(|log| log.candidates.iter().flatten());
+        Self {
+            all_bytes: logs.iter().map(|log| log.bytes).sum(),
+            limited_bytes: limited.map(|log| log.bytes).sum(),
+            deletable_bytes: deletable.map(|segment| segment.bytes).sum(),
+            allowed_bytes: budget.allowed(logs),
+        }
     }
 
-    let candidates = |log: usize| logs[log].candidates.as_deref().unwrap_or_default();
-    let stable: u64 = (0..logs.len()).flat_map(candidates).map(|one| one.bytes).sum();
-    // The floor is the bytes that cannot be deleted, plus the part that the limited topics always keep.
-    let floor = used - stable + budget.limit / KEPT_PART;
-    let target = (allowed - allowed / SLACK_PART).max(floor);
+    /// Only whole segments are deleted, so each log rolls at a fraction of its share of the space.
+    fn should_roll(&self, log: &LogUsage) -> bool {
+        let exempt_bytes = self.all_bytes - self.limited_bytes;
+        let shared_bytes = self.allowed_bytes.saturating_sub(exempt_bytes).max(self.limited_bytes);
+
+        let share = log.bytes as f64 / self.limited_bytes.max(1) as f64;
+        let segment_bytes = (share * shared_bytes as f64) as u64 / SEGMENTS_PER_LOG;
+        log.candidates.is_some() && log.active_bytes >= segment_bytes.max(MIN_ROLLED_BYTES)
+    }
+}
+
+/// Returns an action for each log, and the bytes that all logs have after them.
+pub(super) fn plan(budget: Budget, logs: &[LogUsage]) -> (Vec<Action>, u64) {
+    let totals = Totals::new(budget, logs);
+    let mut actions = Vec::from_iter(
+        logs.iter().map(|log| Action { delete_to: None, should_roll: totals.should_roll(log) }),
+    );
+    if totals.all_bytes <= totals.allowed_bytes {
+        return (actions, totals.all_bytes);
+    }
+
+    // The limited topics always keep a part, next to the bytes that cannot be deleted.
+    let min_kept_bytes = totals.all_bytes - totals.deletable_bytes + budget.limit / KEPT_PART;
+    let slack_bytes = totals.allowed_bytes / SLACK_PART;
+    let max_kept_bytes = (totals.allowed_bytes - slack_bytes).max(min_kept_bytes);
 
     // The heap has the first remaining segment of each log, if that segment is old enough to be deleted.
+    let candidates = |log: usize| logs[log].candidates.as_deref().unwrap_or_default();
     let entry = |log: usize, at: usize, log_bytes: u64| {
         let Candidate { age_ms, stored_ms, .. } = *candidates(log).get(at)?;
         let rank =
@@ -112,18 +135,19 @@ pub(super) fn plan(budget: Budget, logs: &[LogUsage]) -> (Vec<Action>, u64) {
     let mut oldest: BinaryHeap<_> =
         (0..logs.len()).filter_map(|log| entry(log, 0, logs[log].bytes)).collect();
 
-    while used > target {
+    let mut kept_bytes = totals.all_bytes;
+    while kept_bytes > max_kept_bytes {
         let Some(Rank { log_bytes, log: Reverse(log), at, .. }) = oldest.pop() else { break };
         let deleted = candidates(log)[at];
         // a large segment from before the limit waits for enough newer records, while the disk has room
-        if used - deleted.bytes < floor && used <= budget.room {
+        if kept_bytes - deleted.bytes < min_kept_bytes && kept_bytes <= budget.room {
             break;
         }
-        used -= deleted.bytes;
+        kept_bytes -= deleted.bytes;
         actions[log].delete_to = Some(deleted.end_offset);
         oldest.extend(entry(log, at + 1, log_bytes - deleted.bytes));
     }
-    (actions, used)
+    (actions, kept_bytes)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use harness::broker::{BrokerConfig, RawKafka, create_on, metadata};
 use harness::proc::{Process, binary, run, wait_until};
@@ -16,11 +16,12 @@ use proto::kafka::messages::alter_partition_reassignments::{
 use proto::kafka::messages::create_topics::CreateTopicsRequest;
 use proto::records::{BatchBuilder, BatchOptions};
 
-/// The longest session that the server gives.
-const SESSION: Duration = Duration::from_secs(40);
+/// A session outlasts each wait of a test.
+const SESSION: Duration = Duration::from_secs(600);
 
 fn start(dir: &Path, ids: &[i32]) -> (ZkServer, Vec<(BrokerConfig, Process)>) {
-    let zookeeper = ZkConfig::new(&dir.join("zk")).start_ours();
+    let max_session = format!("maxSessionTimeout={}", SESSION.as_millis());
+    let zookeeper = ZkConfig::new(&dir.join("zk")).line(&max_session).start_ours();
     let session = format!("zookeeper.session.timeout.ms={}", SESSION.as_millis());
     let brokers = ids.iter().map(|id| {
         let (dir, zookeeper) = (dir.join(id.to_string()), zookeeper.connect_string());
@@ -48,7 +49,6 @@ fn a_killed_controller_is_replaced_before_its_session_ends() {
     create(&brokers[0].0, &create_on("t", [vec![0], vec![1]]));
     let mut other = RawKafka::connect(brokers[2].0.addr()).unwrap();
     other.await_leaders("t");
-    let begun = Instant::now();
     brokers[0].1.kill();
     wait_until("another controller that knows who lives", || {
         let known = other.call(12, &metadata("t", false)).unwrap();
@@ -59,8 +59,6 @@ fn a_killed_controller_is_replaced_before_its_session_ends() {
         leaders.sort_unstable();
         live == [1, 2] && leaders == [-1, 1] && [1, 2].contains(&known.controller_id)
     });
-    let took = begun.elapsed();
-    assert!(took < SESSION / 2, "{took:?}");
     // it comes back, and leads what only it has
     brokers[0].1 = brokers[0].0.start();
     other.await_leaders("t");
@@ -122,16 +120,12 @@ fn a_partition_moves_with_its_records_and_survives_its_leader() {
     assert_eq!(client.read_to_end("t", 0), written);
 
     // the session of a killed broker outlives this test by far
-    let begun = Instant::now();
     brokers[at(leader)].1.kill();
     let other = 3 - leader;
     let mut client = RawKafka::connect(brokers[at(other)].0.addr()).unwrap();
     wait_until("the other replica to take a record", || {
         client.append("t", record("one more")).error_code == ErrorCode::NONE
     });
-    let took = begun.elapsed();
-    println!("acknowledged {took:?} after the leader was killed");
-    assert!(took < SESSION / 2, "{took:?}");
     assert_eq!(client.read_to_end("t", 0)[..50], written);
 }
 

@@ -539,11 +539,11 @@ fn an_idle_broker_is_small_and_soon_ready() {
             Broker::start_at(&home, &format!("{}/{round}", zookeeper.connect_string()), &[]);
         (begun.elapsed(), broker.process.resident_kb())
     };
-    let mut seen = Vec::new();
-    let met = (0..5).any(|round| {
+    let mut round = 0;
+    wait_until("a start within the targets", || {
+        round += 1;
         let (ready, kb) = start(round);
-        seen.push(format!("{ready:?}, {kb} KB"));
+        println!("{ready:?}, {kb} KB");
         ready < Duration::from_secs(2) * times && kb < 24 * 1024 * u64::from(times)
     });
-    assert!(met, "{seen:?}");
 }

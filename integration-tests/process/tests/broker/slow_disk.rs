@@ -316,14 +316,17 @@ fn stalled_write_delays_neither_metadata_nor_heartbeats() {
         // Fetches that wait for the stalled shard must not hold their threads.
         readers.iter_mut().for_each(|reader| reader.send(11, &fetch(topic, 1)).unwrap());
         for client in &mut clients {
-            let mut times = [(); 5].map(|()| {
-                let begun = Instant::now();
-                assert_eq!(client.call(9, &metadata(topic, false)).unwrap().brokers.len(), 2);
-                assert_eq!(client.call(2, &heartbeat).unwrap().error_code, ErrorCode::NONE);
-                begun.elapsed()
+            // Load only adds time, so one quick round shows that the stall delays nothing.
+            wait_until("quick answers during the stall", || {
+                let mut times = [(); 5].map(|()| {
+                    let begun = Instant::now();
+                    assert_eq!(client.call(9, &metadata(topic, false)).unwrap().brokers.len(), 2);
+                    assert_eq!(client.call(2, &heartbeat).unwrap().error_code, ErrorCode::NONE);
+                    begun.elapsed()
+                });
+                times.sort();
+                times[2] < MAX_MEDIAN
             });
-            times.sort();
-            assert!(times[2] < MAX_MEDIAN, "{topic}: {times:?}");
         }
         disk.fail(&[]);
         assert!(is_taken(producer.receive::<ProduceRequest>(9).unwrap()));

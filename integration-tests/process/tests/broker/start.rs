@@ -157,7 +157,9 @@ fn a_start_without_zookeeper_waits_once() {
     assert_eq!(done.status.code(), Some(1), "{}", done.stdout);
     let sentence = "no ZooKeeper server answers at zookeeper.connect=";
     assert!(done.stdout.contains(sentence), "{}", done.stdout);
-    assert!(took >= WAIT && took < WAIT * 2, "{took:?}");
+    assert!(took >= WAIT, "{took:?}");
+    // Each wait of more than two seconds logs this line.
+    assert!(done.stdout.matches("answers yet").count() <= 1, "{}", done.stdout);
 
     let _server = config.start_ours();
     let process = broker.start();

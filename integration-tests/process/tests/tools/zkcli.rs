@@ -6,7 +6,6 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use harness::broker::BrokerConfig;
 use harness::java_or_skip;
@@ -253,13 +252,12 @@ fn the_next_server_is_tried() {
     let server = ZkConfig::new(dir.path()).start_ours();
     let (dark, dead) = (Dark::new(), harness::proc::Port::reserve());
     let servers = format!("{},{},{}", dark.addr(), dead.addr(), server.connect_string());
-    let begun = Instant::now();
-    // each time in another order
+    // The order differs each time. A wait for the dark machine's third of this timeout would outlast the test.
     for _ in 0..6 {
-        let listed = our_cli(&["-server", &servers, "ls", "/"], "").success();
+        let listed =
+            our_cli(&["-server", &servers, "-timeout", "1800000", "ls", "/"], "").success();
         assert!(listed.ends_with("[zookeeper]\n"), "{listed}");
     }
-    assert!(begun.elapsed() < Duration::from_secs(20), "{:?}", begun.elapsed());
     let dark = dark.addr().to_string();
     let failed = our_cli(&["-server", &dark, "-timeout", "4000", "ls", "/"], "");
     assert_eq!(failed.status.code(), Some(1));

@@ -142,7 +142,7 @@ fn silent_connections_do_not_block_the_admin_server() {
     let admin = Port::reserve();
     let port = format!("admin.serverPort={}", admin.number());
     let on = ["admin.enableServer=true", "admin.serverAddress=127.0.0.1"];
-    let (_dir, server) = server(&[on[0], on[1], &port]);
+    let (_dir, server) = server(&[on[0], on[1], &port, "admin.idleTimeout=600000"]);
     wait_until("the AdminServer", || TcpStream::connect(admin.addr()).is_ok());
     let sent = [&b""[..], b"GET /comm", b"POST /commands HTTP/1.1\r\nContent-Length: 5\r\n\r\n"];
     let mut silent = Vec::new();
@@ -151,12 +151,9 @@ fn silent_connections_do_not_block_the_admin_server() {
         socket.write_all(bytes).unwrap();
         silent.push(socket);
     }
-    let begun = Instant::now();
     let request = b"GET /commands/ruok HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
     let answer = exchange(admin.addr(), request);
     assert!(answer.starts_with(b"HTTP/1.1 200"), "{answer:?}");
-    // They would be closed after 30 seconds.
-    assert!(begun.elapsed() < Duration::from_secs(20));
     still_serves(&server);
 }
 
@@ -185,7 +182,7 @@ fn max_client_cnxns_limits_an_address() {
 /// The replies are dropped, and the slot is free a few seconds after the session's end.
 #[test]
 fn a_connection_that_does_not_read_is_closed_after_its_session() {
-    let (_dir, server) = server(&["maxClientCnxns=1", "tickTime=100"]);
+    let (_dir, server) = server(&["maxClientCnxns=1", "tickTime=100", "maxSessionTimeout=600000"]);
     let begin = |timeout| {
         let mut client = None;
         wait_until("the only place", || {
@@ -194,12 +191,12 @@ fn a_connection_that_does_not_read_is_closed_after_its_session() {
         });
         client.unwrap()
     };
-    let mut client = begin(10_000);
+    let mut client = begin(600_000);
     assert_eq!(client.create("/big", 0), Ok(0));
     let set = SetDataRequest { path: "/big", data: Some(&[7; 900_000]), version: -1 };
     client.must(OpCode::SetData, &set);
     drop(client);
-    let mut silent = begin(200);
+    let mut silent = begin(3000);
     let read = PathWatchRequest { path: "/big", watch: false };
     for _ in 0..100 {
         silent.send(OpCode::GetData, &read.to_vec());

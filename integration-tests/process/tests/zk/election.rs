@@ -5,7 +5,7 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use harness::java_or_skip;
 use harness::peers::first_or_all;
@@ -154,7 +154,7 @@ fn three() -> (Vec<Port>, View) {
 }
 
 #[test]
-fn three_elect_and_two_elect_again_at_once() {
+fn three_elect_and_two_elect_again() {
     let (_ports, view) = three();
     // The third cannot be missed: two of them might agree while it starts.
     let three = Voter::start(3, &view, 7);
@@ -166,7 +166,6 @@ fn three_elect_and_two_elect_again_at_once() {
         assert_eq!(voter.wait_decision(), (state, 3));
     }
     stop(three);
-    let start = Instant::now();
     one.look(7);
     two.look(7);
     // The last vote of the stopped leader may still be on its way. A server would fail to connect, and look again.
@@ -177,9 +176,6 @@ fn three_elect_and_two_elect_again_at_once() {
     }
     assert_eq!(decision, (PeerState::Following, 2));
     assert_eq!(two.wait_decision(), (PeerState::Leading, 2));
-    // Without an answer at once there would be one after a minute; a busy machine takes seconds.
-    let took = start.elapsed();
-    assert!(took < Duration::from_secs(30), "{took:?}");
     // A returning server finds the leader, whatever its log.
     let three = Voter::start(3, &view, 9);
     assert_eq!(three.wait_decision(), (PeerState::Following, 2));

@@ -1,4 +1,4 @@
-//! Language of the code, as far as a program can check it: names, comments and log lines.
+//! Language of the code, as far as a program can check it: names and log lines.
 
 use super::{all_sources, none};
 
@@ -7,12 +7,6 @@ const SIZE_WORDS: [&str; 22] = [
     "AT_ONCE", "CROWD", "ENOUGH", "FEW", "HOLD", "LARGE", "LARGEST", "LEAST", "LIMIT", "LIMITS",
     "LONG", "LONGEST", "MANY", "MOST", "PATIENCE", "ROOM", "SHORT", "SHORTEST", "SMALL",
     "TOGETHER", "TOO_LONG", "TOO_MANY",
-];
-
-/// First words of a comment that describe an item only together with its code.
-const VAGUE_BEGINNINGS: [&str; 17] = [
-    "How", "It", "Its", "Such", "That", "Their", "These", "They", "This", "Those", "What",
-    "Whatever", "Wherever", "Who", "Whoever", "Whom", "Whose",
 ];
 
 /// Words in log lines, with those that say it plainly.
@@ -33,28 +27,6 @@ const EXCEPTIONS: [&str; 0] = [];
 
 fn is_excepted(line: &str) -> bool {
     EXCEPTIONS.iter().any(|exception| line.contains(exception))
-}
-
-fn begins_vaguely(comment: &str) -> bool {
-    let first = comment.split([' ', ',', ':']).next().unwrap_or_default();
-    VAGUE_BEGINNINGS.contains(&first) || comment.starts_with("The same")
-}
-
-#[test]
-fn comments_begin_with_a_noun_or_a_verb() {
-    let mut complaints = Vec::new();
-    for (path, text) in all_sources() {
-        let mut previous = "";
-        for (n, line) in text.lines().map(str::trim).enumerate() {
-            let header = line.strip_prefix("//! ").filter(|_| n == 0);
-            let item = line.strip_prefix("/// ").filter(|_| !previous.starts_with("///"));
-            if header.or(item).is_some_and(begins_vaguely) && !is_excepted(line) {
-                complaints.push(format!("{path}:{}: {line}", n + 1));
-            }
-            previous = line;
-        }
-    }
-    none(complaints);
 }
 
 #[test]

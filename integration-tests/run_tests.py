@@ -26,6 +26,7 @@ SUITES = {"kazoo": [], "c-client": [], "librdkafka": ["all"], "franz-go": ["all"
 LIMIT_S = 1200
 LIMIT_OF_ALL_S = 4 * 3600
 POLL_S = 0.05
+COSTLIEST_JOBS = 10
 # The time over which idle cores are measured.
 SAMPLE_S = 0.4
 # These tests share the images that their process builds.
@@ -303,6 +304,13 @@ def summarize(jobs, options):
         failed.writelines(f"{job.name} ({log_of(job, options)})\n" for job in jobs if job.counts[1])
 
 
+def print_costliest(jobs: list[Job]) -> None:
+    """Prints the jobs with the most CPU time. A process counts only if its parent has waited for its end."""
+    print(f"\nThe costliest jobs, of {sum(job.cpu for job in jobs):.0f} s of a core in all:")
+    for job in sorted(jobs, key=lambda job: job.cpu, reverse=True)[:COSTLIEST_JOBS]:
+        print(f"{job.cpu:8.1f} s  {job.name}")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("messages", type=pathlib.Path, help="the output of cargo with --message-format=json")
@@ -330,6 +338,7 @@ def main():
         write_basic_record(jobs, options)
         left = len(found) - len(jobs)
         print(f"{left} other tests are slow, or need more than Rust and Python. scripts/test.sh extended runs them.")
+    print_costliest(jobs)
     summarize(jobs, options)
     sys.exit(any(job.counts[1] for job in jobs))
 

@@ -82,6 +82,17 @@ fn only_test_programs_are_run() {
 }
 
 #[test]
+fn costliest_job_is_listed_first() {
+    let work = "[ $4 = usual ] || python3 -c 'import time\nwhile time.process_time() < 0.3: pass'";
+    let (finished, _) = run_tests(&format!("{work}\n{PASSES}"), &["--all"]);
+    let output = finished.success();
+
+    let (_, list) = output.split_once("costliest jobs").unwrap();
+    let names = list.split_whitespace().filter(|word| word.starts_with("tests::"));
+    assert_eq!(Vec::from_iter(names), ["tests::further", "tests::usual"]);
+}
+
+#[test]
 fn all_adds_the_ignored_tests() {
     let (finished, started) = run_tests(PASSES, &["--all"]);
     finished.success();

@@ -82,6 +82,7 @@ async fn openssl_client(server: &Acceptor, dir: &Path, options: &str) -> String 
 }
 
 #[tokio::test]
+#[ignore = "needs openssl; scripts/test.sh runs it"]
 async fn each_kind_of_key_serves_as_server_and_as_client() {
     let dir = tempfile::tempdir().unwrap();
     let root = Draft::root("root", key("p256", 0));
@@ -103,6 +104,7 @@ async fn each_kind_of_key_serves_as_server_and_as_client() {
 }
 
 #[tokio::test]
+#[ignore = "needs openssl; scripts/test.sh runs it"]
 async fn each_group_is_served_without_a_second_hello() {
     let dir = tempfile::tempdir().unwrap();
     let root = Draft::root("root", key("p256", 0));

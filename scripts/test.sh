@@ -91,9 +91,8 @@ stage_python() (
   "$tools/bin/ruff" check --no-cache --config pyproject.toml . ../package/image_config.py ../../integration-tests/{bench,packages} || exit
   "$tools/bin/mypy" --cache-dir "$tools/cache" || exit
 
-  cd "$root/integration-tests/endurance" || exit
-  "$tools/bin/ruff" check --no-cache --select E4,E7,E9,F,B complaints.py ordinary topics tests/test_model.py &&
-    "$tools/bin/mypy" --cache-dir "$tools/cache" --ignore-missing-imports --follow-imports silent --disallow-untyped-defs complaints.py ordinary topics
+  cd "$root/integration-tests" || exit
+  "$tools/bin/ruff" check --no-cache --config ruff.toml . ../scripts/package && "$tools/bin/mypy" --cache-dir "$tools/cache"
 )
 
 # Clippy is the compiler with further lints. It compiles the workspace's crates here, so that no second pass checks them.

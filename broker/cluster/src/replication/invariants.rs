@@ -26,8 +26,10 @@ impl AllowedChange {
         };
 
         match work {
-            Work::Append { from, high_watermark, .. } => {
+            Work::Append { from, records, high_watermark, .. } => {
                 allowed.may_grow = *from == log.log_end();
+                // A log that ends inside the first batch is cut to the start of that batch.
+                allowed.may_shrink = allowed.may_grow && !records.is_empty();
                 allowed.max_high_watermark = log.high_watermark().max(*high_watermark);
             }
             Work::Skip { offsets, .. } => allowed.may_grow = offsets.start == log.log_end(),
@@ -44,7 +46,7 @@ impl AllowedChange {
         let name = log.name();
         debug_assert!(
             self.may_shrink || log.log_end() >= self.former_end,
-            "{name}: records are cut only for a leader that was elected after them: {self:?}"
+            "{name}: records are cut only after a comparison with a current leader: {self:?}"
         );
 
         // A log that begins again at its leader's start moves all its offsets there.

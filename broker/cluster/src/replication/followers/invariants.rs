@@ -2,12 +2,14 @@
 //! session as an acknowledgement.
 
 use super::Followers;
-use crate::coordinator::MAX_CHECKED_ITEMS;
+
+/// A fetcher with more partitions does not check them, because each fetch would visit them all.
+const MAX_CHECKED_PARTITIONS: usize = 16;
 
 impl Followers {
     pub(super) fn check_invariants(&self) {
         debug_assert!(self.in_session <= self.partitions.len());
-        if self.partitions.len() > MAX_CHECKED_ITEMS {
+        if self.partitions.len() > MAX_CHECKED_PARTITIONS {
             return;
         }
 

@@ -74,6 +74,8 @@ pub(super) struct Done {
     pub(super) comparison: Option<Comparison>,
     /// the next offset of a restored log that has to be compared
     pub(super) unconfirmed_from: Option<i64>,
+    /// The log may be that of a deleted topic, which has used the same epochs.
+    pub(super) is_adopted: bool,
     pub(super) has_room: bool,
     /// The next fetch would acknowledge records that have to be on the disk first.
     pub(super) needs_sync: bool,
@@ -141,6 +143,8 @@ pub(super) fn apply(
             requested_start,
             deletions,
         } => {
+            // A follower fetches from its end only after the search for a fork.
+            log.end_adoption()?;
             log.note_requested(requested_start);
             partition.note_deletions(&deletions, high_watermark)?;
             partition.append_as_follower(
@@ -197,6 +201,7 @@ pub(super) fn apply(
         compared,
         comparison,
         unconfirmed_from: log.unconfirmed_from(),
+        is_adopted: log.is_adopted(),
         has_room: partition.has_room(),
         needs_sync: partition.needs_sync(),
         awaits_sync_to_join: partition.awaits_sync_to_join(),
@@ -309,11 +314,7 @@ mod tests {
 
     fn follow(shard: &mut SimShard, partition: &TopicPartition, leader_epoch: LeaderEpoch) {
         let assigned = Assignment { leader: BrokerId(2), leader_epoch, ..Assignment::default() };
-        let done = shard.run_on(partition, move |hosted| {
-            hosted.become_follower(&assigned);
-            Ok(())
-        });
-        done.unwrap();
+        shard.run_on(partition, move |hosted| apply_role(hosted, BrokerId(1), &assigned)).unwrap();
     }
 
     #[test]
@@ -398,14 +399,26 @@ mod tests {
 
     #[test]
     fn follower_cuts_other_records_of_the_same_epoch_after_a_jump() {
+        assert_fork_is_cut(LeaderEpoch(1010), false);
+    }
+
+    #[test]
+    fn follower_cuts_the_records_of_a_deleted_topic_that_an_earlier_run_has_adopted() {
+        assert_fork_is_cut(LeaderEpoch(10), true);
+    }
+
+    fn assert_fork_is_cut(leader_epoch: LeaderEpoch, is_adopted: bool) {
         for (value, fetched, end) in [(b"a", &[1][..], 2), (b"b", &[1, 0, 0], 1)] {
             let dir = tempfile::tempdir().unwrap();
+            if is_adopted {
+                Log::mark_adopted(dir.path()).unwrap();
+            }
             let partition = TopicPartition::new("t", 0);
             let mut shard = shard_with_log(dir.path(), &partition);
             let leader = LeaderFeatures { compares_on_fetch: true, knows_epochs: true };
             let mut fetcher = SimFetcher::new(BrokerId(1), leader, Duration::from_secs(1));
-            follow(&mut shard, &partition, LeaderEpoch(1010));
-            fetcher.follow(partition.clone(), LeaderEpoch(1010));
+            follow(&mut shard, &partition, leader_epoch);
+            fetcher.follow(partition.clone(), leader_epoch);
             let requests = fetcher.next_requests(&mut shard, 0);
             assert!(matches!(requests[..], [Request::EndOfEpoch { .. }]), "{requests:?}");
             let answer = Ok(LeaderAnswer::EndOfEpoch { epoch: 7, end: 2 });
@@ -425,6 +438,10 @@ mod tests {
             }
             assert_eq!(next_offset(&mut fetcher, &mut shard), end);
             assert_eq!(shard.offsets()[&partition].log_end, end);
+
+            assert_eq!(dir.path().join("adopted").exists(), is_adopted);
+            fetcher.on_fetch_response(answer_with(end, 7, b"c"), &mut shard, 0);
+            assert!(!dir.path().join("adopted").exists());
         }
     }
 

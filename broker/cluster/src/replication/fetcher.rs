@@ -90,7 +90,6 @@ pub(super) enum Order {
         /// zero where the controller gives none
         topic_id: Uuid,
         leader_epoch: LeaderEpoch,
-        is_adopted: bool,
     },
     Leave(TopicPartition),
     Report(oneshot::Sender<Report>),
@@ -295,11 +294,8 @@ impl Fetcher {
         let mut has_removed = false;
         for order in orders {
             match order {
-                Order::Follow { partition, topic_id, leader_epoch, is_adopted } => {
-                    self.followers.follow(partition.clone(), topic_id, leader_epoch);
-                    if is_adopted {
-                        self.followers.distrust_epochs(&partition);
-                    }
+                Order::Follow { partition, topic_id, leader_epoch } => {
+                    self.followers.follow(partition, topic_id, leader_epoch);
                     has_added = true;
                 }
                 Order::Leave(partition) => {

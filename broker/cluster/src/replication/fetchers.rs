@@ -27,8 +27,6 @@ pub(crate) struct Following {
     pub leader_epoch: LeaderEpoch,
     /// zero where the controller gives none
     pub topic_id: Uuid,
-    /// the log has had another topic id, so its records may be those of a deleted topic
-    pub is_adopted: bool,
 }
 
 /// All fetchers report within this time, or count as stalled.
@@ -237,7 +235,6 @@ impl State {
             partition: partition.clone(),
             topic_id: following.topic_id,
             leader_epoch: following.leader_epoch,
-            is_adopted: following.is_adopted,
         });
         self.followed.insert(partition, following);
         *self.sizes.entry(id).or_default() += 1;

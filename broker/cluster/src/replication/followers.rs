@@ -160,13 +160,6 @@ impl Followers {
         self.due.push(partition);
     }
 
-    /// Lets a partition that was just added compare its records with the leader's, even if their epochs agree.
-    pub(super) fn distrust_epochs(&mut self, partition: &TopicPartition) {
-        if let Some(followed) = self.partitions.get_mut(partition) {
-            followed.trusts_epochs = false;
-        }
-    }
-
     pub(super) fn leave(&mut self, partition: &TopicPartition) {
         self.remove_from_session(partition);
         self.partitions.remove(partition);

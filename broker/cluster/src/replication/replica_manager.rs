@@ -74,8 +74,6 @@ pub struct ReplicaManager {
     inventory: OnceLock<Arc<Inventory>>,
     /// see [`TakenRole::is_withheld`]
     withheld: Mutex<BTreeSet<TopicPartition>>,
-    /// logs whose topic id was replaced, and that have had no role in the ISR since
-    pub(super) adopted: Mutex<BTreeSet<TopicPartition>>,
     /// a full disk has refused the log of a partition, whose assignment is deferred
     out_of_space: Notify,
 }
@@ -92,7 +90,6 @@ impl ReplicaManager {
             fetchers: OnceLock::new(),
             inventory: OnceLock::new(),
             withheld: Mutex::default(),
-            adopted: Mutex::default(),
             out_of_space: Notify::new(),
         }
     }
@@ -486,7 +483,6 @@ impl ReplicaManager {
             leader: if leads { BrokerId::NONE } else { leader },
             leader_epoch,
             topic_id,
-            is_adopted: self.update_adoption(&partition, &state),
         };
         (partition, following)
     }
@@ -596,7 +592,8 @@ pub fn apply_role(
 ) -> Result<TakenRole, LogError> {
     let led = matches!(partition.role(), Role::Leader(_));
     // the controller replaces a leader on a failed disk: requests that wait there go to the new leader
-    if let Err(error) = partition.log.check_usable() {
+    let usable = partition.log.check_usable();
+    if let Err(error) = usable.and_then(|()| partition.log.load_adoption(state.isr.contains(&id))) {
         if state.leader != id {
             partition.become_follower(state);
         }

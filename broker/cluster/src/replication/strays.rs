@@ -4,8 +4,8 @@
 //! A new replica, or one outside the ISR, sets another topic's folder aside. A member of the ISR refuses its role instead,
 //! because an empty log must not lead.
 
-use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::collections::HashMap;
+use std::sync::Arc;
 
 use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
@@ -134,19 +134,6 @@ async fn may_have_former_id(logs: &LogManager, partition: &TopicPartition, id: U
 }
 
 impl ReplicaManager {
-    fn lock_adopted(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
-        self.adopted.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Notes a new role, and returns whether its log may still be that of a deleted topic.
-    pub(super) fn update_adoption(&self, partition: &TopicPartition, state: &Assignment) -> bool {
-        let mut adopted = self.lock_adopted();
-        if state.isr.contains(&self.id()) {
-            adopted.remove(partition);
-        }
-        adopted.contains(partition)
-    }
-
     pub fn record_topic_ids(&self, request: &UpdateMetadataRequest) {
         self.lock().record_topic_ids(request);
     }
@@ -289,7 +276,6 @@ impl ReplicaManager {
                         info!(
                             "ZooKeeper has lost the topic id of {partition}, so its log gets the new id {topic_id}"
                         );
-                        self.lock_adopted().insert(partition.clone());
                         let written = logs.set_topic_id(partition, topic_id).await;
                         return or_storage_error(partition, "given its topic id", written);
                     }

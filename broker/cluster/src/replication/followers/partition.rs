@@ -33,8 +33,6 @@ pub(super) struct FollowedPartition {
     pub(super) follower: Option<Follower>,
     /// until its records are known to be the leader's, after a jump of the leader epoch or a change of the topic id
     pub(super) search: Option<ForkSearch>,
-    /// false if the log may be that of a deleted topic, which has used the same epochs
-    pub(super) trusts_epochs: bool,
     /// the next offset of a restored log that has to be compared
     pub(super) unconfirmed_from: Option<i64>,
     /// what was last requested of the leader in this session; none: it does not know this partition
@@ -67,7 +65,6 @@ impl FollowedPartition {
             topic_id,
             follower: None,
             search: None,
-            trusts_epochs: true,
             unconfirmed_from: None,
             requested: None,
             leader_offsets: LeaderOffsets::UNKNOWN,
@@ -151,10 +148,10 @@ impl FollowedPartition {
                 self.failures = Failures::default();
             }
             (Step::ReadState, search) | (Step::Cut, search @ Some(_)) => {
-                *search = if self.trusts_epochs {
-                    ForkSearch::begin(done.log, self.leader_epoch)
-                } else {
+                *search = if done.is_adopted {
                     ForkSearch::of_log(done.log)
+                } else {
+                    ForkSearch::begin(done.log, self.leader_epoch)
                 };
             }
             _ => {}

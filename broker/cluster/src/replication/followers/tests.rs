@@ -19,6 +19,7 @@ fn ends_at(end: i64) -> Result<Done, LogError> {
         compared: true,
         comparison: None,
         unconfirmed_from: None,
+        is_adopted: false,
         has_room: true,
         needs_sync: false,
         awaits_sync_to_join: false,
@@ -97,28 +98,6 @@ fn search_ends_although_the_leader_has_no_batch_to_compare() {
         let asked = followers.partitions[&partition].requested.as_ref().unwrap().fetch_offset;
         assert_eq!(asked, i64::from(round > MAX_EMPTY_ANSWERS));
         followers.read(&partition, PartitionData::default(), now);
-    }
-}
-
-#[test]
-fn adopted_log_fetches_its_last_batch_again() {
-    let now = Instant::now();
-    let partition = TopicPartition::new("t", 0);
-    let log = OwnLog { start: 0, end: 3, last_epoch: Some(LeaderEpoch(0)) };
-    for (is_adopted, expected) in [(false, 3), (true, 2)] {
-        let mut followers = Followers::new("test".into());
-        followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(2));
-        if is_adopted {
-            followers.distrust_epochs(&partition);
-        }
-        for step in [Step::ReadState, Step::Cut] {
-            let done = ends_at(3).map(|done| Done { log, ..done });
-            followers.on_step_done(partition.clone(), step, done, now);
-        }
-
-        send_fetch(&mut followers, now);
-        let asked = followers.partitions[&partition].requested.as_ref().unwrap().fetch_offset;
-        assert_eq!(asked, expected);
     }
 }
 

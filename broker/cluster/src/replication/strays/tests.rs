@@ -168,9 +168,14 @@ async fn follower_that_starts_after_its_leader_keeps_its_log_under_a_late_id() {
         assert_eq!(count_strays(dir.path()), strays);
         assert_eq!(broker.stored().await, Some((late, (strays == 0).then_some(5))));
 
-        assert_eq!(broker.0.lock_adopted().len(), 1 - strays);
-        assert_eq!(broker.assign(late, 7, &[2, 1], false).await, ErrorCode::NONE);
-        assert!(broker.0.lock_adopted().is_empty());
+        // The duty to compare outlasts a restart, and ends in the ISR.
+        let broker = broker.restart(dir.path()).await;
+        for (epoch, isr, expected) in [(7, &[2][..], strays == 0), (8, &[2, 1], false)] {
+            assert_eq!(broker.assign(late, epoch, isr, false).await, ErrorCode::NONE);
+            let partition = TopicPartition::new("t", 0);
+            let is_adopted = broker.0.shards().run_on(partition, |one| Ok(one.log.is_adopted()));
+            assert_eq!(is_adopted.await.unwrap().unwrap(), expected);
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 //! (KAFKA-10778): what is on the disk is no longer known.
 
 pub(super) mod aborts;
+mod adopted;
 pub(super) mod append;
 pub(super) mod checked_read;
 pub(super) mod commit_note;
@@ -74,6 +75,7 @@ pub struct Log {
     dir_sync_end: i64,
     sole_isr: SoleIsr,
     unconfirmed: Option<Unconfirmed>,
+    is_adopted: bool,
     /// The load has cut or hidden more than an interrupted write.
     has_lost_at_load: bool,
     /// a flush of everything below this offset was requested
@@ -109,6 +111,7 @@ impl Log {
             dir_sync_end: 0,
             sole_isr: SoleIsr::default(),
             unconfirmed: None,
+            is_adopted: false,
             has_lost_at_load: false,
             flush_asked: recovery_point,
             flush_jobs: Vec::new(),

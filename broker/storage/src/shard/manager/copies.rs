@@ -9,6 +9,7 @@ use broker_common::set_aside::{self, Cut};
 use proto::kafka::Uuid;
 
 use super::LogManager;
+use crate::log::Log;
 use crate::log::{checkpoint, file};
 use crate::shard::disk::folders;
 use crate::shard::shared::dirs::{delete_name, parse_stray_name};
@@ -162,6 +163,8 @@ impl LogManager {
         let topic_id = topic_id.to_owned();
         run_blocking(move || {
             let folder = dirs.usable_dir_of(&partition).ok_or(io::ErrorKind::NotFound)?;
+            // With the new id, nothing else shows that the records may be those of another topic.
+            Log::mark_adopted(&folder)?;
             checkpoint::write_partition_metadata(&folder, &topic_id)?;
             if let Some(loaded) = dirs.loaded().get_mut(&partition) {
                 *loaded = Some(topic_id);

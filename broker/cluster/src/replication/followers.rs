@@ -118,6 +118,8 @@ pub(super) struct Followers {
     in_session: usize,
     /// Partitions that the next request removes from the session.
     forgotten: Vec<(TopicPartition, Uuid)>,
+    /// Partitions that need the leader's offsets from the answer to the last incremental request.
+    awaiting_offsets: Vec<TopicPartition>,
     /// The names of the topics.
     topics: HashMap<Uuid, Arc<str>>,
     /// of the last call of [`Self::watch_room`]
@@ -138,6 +140,7 @@ impl Followers {
             session: FetchSession::default(),
             in_session: 0,
             forgotten: Vec::new(),
+            awaiting_offsets: Vec::new(),
             topics: HashMap::new(),
             room_generation: 0,
             next_full_fetch: None,
@@ -291,6 +294,14 @@ impl Followers {
 
     /// Makes all partitions due if the session is new, because its first request has to list them all.
     pub(super) fn begin_session(&mut self) {
+        // A session sends each high watermark once. If that answer served a comparison or a former role, only a new session
+        // repeats it for an idle partition.
+        for partition in std::mem::take(&mut self.awaiting_offsets) {
+            if self.partitions.get(&partition).is_some_and(FollowedPartition::awaits_offsets) {
+                self.session.reset();
+            }
+        }
+
         if self.session.is_new() {
             self.in_session = 0;
             self.forgotten.clear();
@@ -422,6 +433,9 @@ impl Followers {
 
         self.in_session += usize::from(followed.requested.is_none());
         followed.requested = Some(request.clone());
+        if followed.awaits_offsets() && !self.session.is_new() {
+            self.awaiting_offsets.push(partition.clone());
+        }
         changes.add_partition(&partition.topic, followed.topic_id, request);
     }
 

@@ -82,10 +82,20 @@ impl FollowedPartition {
         self.search.as_ref().map_or(SearchStep::Finish, ForkSearch::next_step)
     }
 
+    fn is_comparing(&self) -> bool {
+        self.search.is_some() || self.unconfirmed_from.is_some()
+    }
+
+    /// Whether the partition fetches from its end, and has not yet taken a high watermark in this role.
+    pub(super) fn awaits_offsets(&self) -> bool {
+        let is_fetching = self.requested.is_some() && !self.is_comparing();
+        is_fetching && self.leader_offsets == LeaderOffsets::UNKNOWN
+    }
+
     /// Returns the follower's next step. A search begins only when the epochs are compared, and a fetch that compares them
     /// could add the follower to the ISR.
     pub(super) fn next_action(&self, mut leader: LeaderFeatures) -> Option<Next> {
-        leader.compares_on_fetch &= self.search.is_none() && self.unconfirmed_from.is_none();
+        leader.compares_on_fetch &= !self.is_comparing();
         let mut next = self.follower.as_ref()?.next_action(leader);
         if let Next::Fetch { offset, .. } = &mut next {
             *offset = match self.search_step() {

@@ -171,3 +171,38 @@ fn leader_has_ten_seconds_to_learn_of_a_partition() {
         assert_eq!((now - begun).as_secs(), seconds, "{code:?}");
     }
 }
+
+#[test]
+fn high_watermark_that_a_session_leaves_out_is_fetched_in_a_new_one() {
+    let now = Instant::now();
+    let partition = TopicPartition::new("t", 0);
+    let answer = || PartitionData { high_watermark: 3, ..PartitionData::default() };
+    for (is_restored, is_repeated) in [(false, false), (true, false), (false, true), (true, true)] {
+        let mut followers = Followers::new("test".into());
+        followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(5));
+        let unconfirmed_from = is_restored.then_some(2);
+        for step in [Step::ReadState, Step::Cut] {
+            let done = ends_at(3).map(|done| Done { unconfirmed_from, ..done });
+            followers.on_step_done(partition.clone(), step, done, now);
+        }
+        send_fetch(&mut followers, now);
+
+        // The first answer belongs to a comparison, or to a former role.
+        if !is_restored {
+            followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(6));
+        }
+        followers.session.on_response(ErrorCode::NONE, 1).unwrap();
+        assert!(followers.read(&partition, answer(), now).is_none());
+        for step in [Step::ReadState, Step::Cut] {
+            followers.on_step_done(partition.clone(), step, ends_at(3), now);
+        }
+
+        followers.begin_session();
+        send_fetch(&mut followers, now + FIRST_PAUSE);
+        if is_repeated {
+            assert!(followers.read(&partition, answer(), now).is_some());
+        }
+        followers.begin_session();
+        assert_eq!(followers.session.is_new(), !is_repeated);
+    }
+}

@@ -29,8 +29,6 @@ const LINES: [&str; 7] = [
     "log.index.size.max.bytes=4096",
 ];
 const TOPICS: [&str; 2] = ["plain", "keyed"];
-/// A value that no comparison counts.
-const TICK: &str = "tick";
 const GROUPS: [&str; 2] = ["hourly", "weekly"];
 
 /// The records that a consumer with `read_committed` gets from a replica.
@@ -62,7 +60,7 @@ fn read(cluster: &mut Cluster, broker: i32, topic: &str, offset: i64) -> Option<
             read.end_offset = batch.header.next_offset();
             for record in batch.records(&mut scratch, 1 << 24).unwrap().map(Result::unwrap) {
                 let value = String::from_utf8_lossy(record.value.unwrap()).into_owned();
-                if record.offset < offset || value == TICK {
+                if record.offset < offset {
                     continue;
                 }
 
@@ -187,14 +185,7 @@ fn await_on_replicas(cluster: &mut Cluster, brokers: &[i32], suffix: &str, expec
         for broker in brokers {
             wait_until(&format!("{values:?} for {group} in {topic} on broker {broker}"), || {
                 let found = read(cluster, *broker, &topic, offset);
-                let is_right = found
-                    .as_ref()
-                    .is_some_and(|found| found.values == *values && found.open.is_empty());
-                if !is_right {
-                    // After a change of roles, an idle follower may learn the high watermark only with the next record.
-                    cluster.append(&topic, &[TICK], BatchOptions::default());
-                }
-                is_right
+                found.is_some_and(|found| found.values == *values && found.open.is_empty())
             });
         }
     }

@@ -276,6 +276,8 @@ impl ReplicaManager {
                         info!(
                             "ZooKeeper has lost the topic id of {partition}, so its log gets the new id {topic_id}"
                         );
+                        // The mark comes first, because the new id hides the folder's past.
+                        or_storage_error(partition, "marked", logs.mark_adopted(partition).await)?;
                         let written = logs.set_topic_id(partition, topic_id).await;
                         return or_storage_error(partition, "given its topic id", written);
                     }

@@ -294,6 +294,13 @@ impl World {
         if meaning == AssignmentAction::Opens && !process.shard.has_partition(&partition) {
             self.open_log(node, &partition);
         }
+        if meaning == AssignmentAction::Opens && self.plan.loses_topic_ids {
+            let folder = self.nodes[node].volume.folder(&partition);
+            broker_storage::log::Log::mark_adopted(&folder).map_err(|_| gone)?;
+            if !assigned.state.isr.contains(&id) {
+                self.coverage.happened("log adopted outside the ISR");
+            }
+        }
         let process = self.at(node).ok_or(gone)?;
         if process.fence.only_adds_topic_id(&assigned) {
             return Ok(());

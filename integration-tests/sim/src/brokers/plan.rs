@@ -71,6 +71,8 @@ pub struct Plan {
     pub max_lag_ms: u64,
     /// followers ask for the ends of epochs before they fetch, as those of Kafka before 2.7
     pub asks_epochs: bool,
+    /// each start gives the logs another topic id, as after a controller of Kafka 2.7
+    pub loses_topic_ids: bool,
     /// `flush.messages=1` or `log.flush.before.ack`: a power cut takes nothing that was acknowledged
     pub flushes: bool,
     pub limits: Limits,
@@ -136,6 +138,7 @@ impl Plan {
             replicas: 3,
             max_lag_ms: *rng.pick(&[800, 1500, 3000]),
             asks_epochs: rng.chance(25),
+            loses_topic_ids: false,
             flushes: rng.chance(20),
             limits: Limits::ordinary(&mut rng),
             // a run is shorter with a short session

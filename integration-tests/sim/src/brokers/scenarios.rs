@@ -251,6 +251,14 @@ pub const SCENARIOS: &[Scenario] = &[
         },
     },
     Scenario {
+        name: "brokers adopt their logs under a late topic id",
+        issues: &["late-topic-id"],
+        prepare: |plan, rng| {
+            plan.loses_topic_ids = true;
+            often(plan, rng, &[Kind::Stop, Kind::Kill, Kind::Balance], 2 * SECOND);
+        },
+    },
+    Scenario {
         name: "firewalls reject",
         issues: &["firewall"],
         prepare: |plan, rng| {

@@ -69,6 +69,11 @@ fn swapped_addresses_break_nothing() {
 }
 
 #[test]
+fn adopted_logs_return_to_the_isr() {
+    exercise("late-topic-id", 2, &["log adopted outside the ISR"], &["ReplicasAreEqual"]);
+}
+
+#[test]
 fn consumer_group_survives_lost_answers_and_moving_coordinators() {
     let events = [
         "answer to a member lost",

@@ -9,8 +9,7 @@ use broker_common::set_aside::{self, Cut};
 use proto::kafka::Uuid;
 
 use super::LogManager;
-use crate::log::Log;
-use crate::log::{checkpoint, file};
+use crate::log::{Log, checkpoint, file};
 use crate::shard::disk::folders;
 use crate::shard::shared::dirs::{delete_name, parse_stray_name};
 use crate::shard::shared::placement::Dirs;
@@ -152,6 +151,19 @@ impl LogManager {
         run_blocking(move || dirs.remove_set_aside(&partition, &path)).await
     }
 
+    /// Notes in the folder of a partition that its records may be those of a deleted topic.
+    pub async fn mark_adopted(
+        &self,
+        partition: &TopicPartition,
+    ) -> Result<io::Result<()>, ShardGone> {
+        let dirs = self.dirs.clone();
+        let partition = partition.clone();
+        run_blocking(move || {
+            Log::mark_adopted(&dirs.usable_dir_of(&partition).ok_or(io::ErrorKind::NotFound)?)
+        })
+        .await
+    }
+
     /// Replaces the topic id in the folder of a partition.
     pub async fn set_topic_id(
         &self,
@@ -163,8 +175,6 @@ impl LogManager {
         let topic_id = topic_id.to_owned();
         run_blocking(move || {
             let folder = dirs.usable_dir_of(&partition).ok_or(io::ErrorKind::NotFound)?;
-            // With the new id, nothing else shows that the records may be those of another topic.
-            Log::mark_adopted(&folder)?;
             checkpoint::write_partition_metadata(&folder, &topic_id)?;
             if let Some(loaded) = dirs.loaded().get_mut(&partition) {
                 *loaded = Some(topic_id);

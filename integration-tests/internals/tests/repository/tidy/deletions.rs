@@ -57,6 +57,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "broker/service/src/service/local_logs.rs",
     "broker/storage/src/log/files/checkpoint.rs",
     "broker/storage/src/log/files/markers.rs",
+    "broker/storage/src/log/partition_log/adopted.rs",
     "broker/storage/src/shard/shared/clock_watch.rs",
     "proto/runtime/src/logging/rotate.rs",
     "proto/runtime/src/process/jps.rs",

@@ -44,6 +44,8 @@ pub(super) fn compare<E>(
         }
 
         let is_same = match ours.filter(|ours| ours.offset < theirs.next_offset()) {
+            // The restore puts an empty batch in the place of a lost end.
+            Some(ours) if ours.count == 0 && ours.producer_id < 0 && theirs.count > 0 => false,
             Some(ours) => {
                 compare_batches(ours.offset.max(theirs.offset), &ours, &theirs)
                     != Comparison::Different
@@ -66,14 +68,15 @@ mod tests {
     use super::Verdict::{DiffersFrom, SameBelow};
     use super::*;
 
-    /// `log` has a sign for each offset: a small letter for a record, a capital for a marker, or a dot for a gap.
+    /// `log` has a sign for each offset: a small letter for a record, a capital for a marker, `_` for an empty batch, or a dot for a gap.
     fn headers(log: &str) -> Vec<BatchHeader> {
         let to_header = |(base_offset, sign): (i64, u8)| {
             let control = sign.is_ascii_uppercase();
             let mut batch =
                 BatchBuilder::new(BatchOptions { base_offset, control, ..BatchOptions::default() });
             batch.append(0, None, Some(&[sign]), std::iter::empty());
-            BatchHeader::parse(&batch.build().unwrap()).unwrap().unwrap()
+            let header = BatchHeader::parse(&batch.build().unwrap()).unwrap().unwrap();
+            BatchHeader { count: i32::from(sign != b'_'), ..header }
         };
         (0..).zip(log.bytes()).filter(|(_, sign)| *sign != b'.').map(to_header).collect()
     }
@@ -89,6 +92,9 @@ mod tests {
             ("aA", 0, "a.bC", DiffersFrom(1)),
             ("a.c", 0, "abc", DiffersFrom(1)),
             ("a..", 0, "a.c", DiffersFrom(1)),
+            ("a_", 0, "a_c", SameBelow(2)),
+            ("a_", 0, "a.c", SameBelow(2)),
+            ("a_", 0, "ab", DiffersFrom(1)),
             ("..", 2, "ab", DiffersFrom(0)),
         ] {
             let read = |at| Ok::<_, ()>(headers(ours).into_iter().find(|one| one.offset >= at));

@@ -6,7 +6,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use broker_common::names::UNCONFIRMED_FROM;
-use proto::records::{Batch, BatchBuilder, BatchOptions};
+use proto::records::{
+    Batch, BatchBuilder, BatchHeader, BatchOptions, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE,
+    NO_TIMESTAMP, V2_OVERHEAD,
+};
 
 use super::error::BackupError;
 use super::group_offsets::Commit;
@@ -94,8 +97,41 @@ impl<'a> RestoredLog<'a> {
         {
             self.unconfirmed_from.get_or_insert(self.expected.end_offset);
         }
+        if let Some(bytes) = self.build_filler(&self.expected) {
+            let batch = Batch::first(&bytes)?.ok_or(BackupError::NoWholeBatch)?;
+            self.expected.count(&batch, choose_segment(&self.expected, &batch.header));
+        }
         self.expected.end_offset = self.saved.end_offset;
         Ok(())
+    }
+
+    /// Returns an empty batch for the offsets between the last copied batch and the end, like those that compaction leaves.
+    /// A broker takes a gap at the end for lost writes, and would give out those offsets again, below the commits of the groups.
+    fn build_filler(&self, copied: &Partition) -> Option<Vec<u8>> {
+        let offset = copied.tail.map_or(self.start, |tail| tail.next_offset);
+        let last_offset_delta = i32::try_from(self.saved.end_offset - 1 - offset).ok()?;
+        let leader_epoch = self.saved.tail.map_or(0, |tail| tail.leader_epoch);
+        // The formats without leader epochs have no empty batches.
+        if last_offset_delta < 0 || leader_epoch < 0 {
+            return None;
+        }
+
+        let header = BatchHeader {
+            offset,
+            size: V2_OVERHEAD,
+            magic: 2,
+            leader_epoch,
+            crc: 0,
+            attributes: 0,
+            last_offset_delta,
+            base_timestamp: NO_TIMESTAMP,
+            max_timestamp: self.saved.tail.map_or(NO_TIMESTAMP, |tail| tail.timestamp),
+            producer_id: NO_PRODUCER_ID,
+            producer_epoch: NO_PRODUCER_EPOCH,
+            base_sequence: NO_SEQUENCE,
+            count: 0,
+        };
+        Some(header.encode_v2(&[]).to_vec())
     }
 
     /// Adds a record to the end. Each broker's restore of this run gives it the same bytes.
@@ -146,7 +182,8 @@ impl<'a> RestoredLog<'a> {
 
     pub(super) fn write(&self, dir: &Path, unsynced: &mut Unsynced) -> Result<(), BackupError> {
         let mut writer = self.copy_batches(dir)?;
-        for bytes in &self.added {
+        let filler = self.build_filler(&writer.partition);
+        for bytes in filler.iter().chain(&self.added) {
             writer.append(&Batch::first(bytes)?.ok_or(BackupError::NoWholeBatch)?)?;
         }
 

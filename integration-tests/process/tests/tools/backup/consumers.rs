@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
@@ -252,8 +253,17 @@ fn each_group_continues_after_each_kind_of_restore() {
     }
     brokers = configs.iter().map(BrokerConfig::start).collect();
     await_on_replicas(&mut cluster, &[1, 2, 3], "", &saved);
-    let (lost, left) = *rng.pick(&[(0, [2, 3]), (2, [1, 2])]);
+
+    wait_until("all replicas to be in sync", || {
+        let lagging =
+            cluster.tool("kafka-topics", &["--describe", "--under-replicated-partitions"]);
+        let lagging = lagging.success();
+        // The backup has no logs of the copies.
+        lagging.lines().all(|line| line.contains("plain2") || line.contains("keyed2"))
+    });
+    let (lost, left) = *rng.pick(&[(0, [2, 3]), (1, [1, 3]), (2, [1, 2])]);
     brokers[lost].stop();
+    let mut cluster = Cluster::new(left.map(|id| (id, configs[id as usize - 1].addr())).into());
     await_on_replicas(&mut cluster, &left, "", &saved);
 }
 
@@ -268,29 +278,63 @@ fn start_alone(dir: &Path, connect: &str) -> (BrokerConfig, Process, Cluster) {
     (config, broker, cluster)
 }
 
-#[test]
-fn restored_log_without_batches_keeps_its_end() {
+/// Cuts bytes from the end of a topic's only segment in the backup.
+fn tear(backup: &Path, topic: &str, bytes: usize) {
+    let path = backup.join(format!("logs/{topic}-0/{:020}.log", 0));
+    let whole = fs::read(&path).unwrap();
+    fs::write(&path, &whole[..whole.len().saturating_sub(bytes)]).unwrap();
+}
+
+/// Restores a log that has lost its last batch, and one that has lost all. `start` gets the parent of the log directory.
+fn assert_torn_logs_keep_their_offsets<B>(
+    logs_name: &str,
+    start: impl Fn(&Path, &str) -> (SocketAddr, B),
+) {
     let dir = tempfile::tempdir().unwrap();
-    let backup = dir.path().join("backup");
+    let [backup, new] = ["backup", "new"].map(|name| dir.path().join(name));
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let (config, mut broker, mut cluster) = start_alone(dir.path(), &zookeeper.connect_string());
-    let end = await_read(&mut cluster, "keyed", 0, |_| true).end_offset;
+    let config = BrokerConfig::new(&dir.path().join("old"), 2, &zookeeper.connect_string(), &LINES);
+    let mut broker = config.start();
+    let mut cluster = Cluster::new([(2, config.addr())].into());
+    for topic in ["last", "all"] {
+        RawKafka::connect(config.addr()).unwrap().await_leaders(topic);
+        cluster.append(topic, &["a"], BatchOptions::default());
+        cluster.append(topic, &["b", "c"], BatchOptions::default());
+    }
     cluster.back_up(&backup);
     broker.stop();
 
-    for entry in fs::read_dir(backup.join("logs/keyed-0")).unwrap() {
-        let path = entry.unwrap().path();
-        if path.extension().is_some_and(|extension| extension == "log") {
-            fs::write(path, b"torn").unwrap();
-        }
-    }
-    let log_dir = config.log_dir();
-    fs::remove_dir_all(&log_dir).unwrap();
+    tear(&backup, "last", 1);
+    tear(&backup, "all", usize::MAX);
+    let log_dir = new.join(logs_name);
     let args = ["--from", text(&backup), "--restore-logs", text(&log_dir), "--execute"];
     assert_lines(&cluster.tool("kafka-backup", &args).stdout, &["Restored "]);
 
-    let _broker = config.start();
-    await_read(&mut cluster, "keyed", end, |read| read.end_offset == end);
+    let (addr, _broker) = start(&new, &zookeeper.connect_string());
+    let mut cluster = Cluster::new([(2, addr)].into());
+    for (topic, values) in [("last", &["a", "new"][..]), ("all", &["new"])] {
+        await_read(&mut cluster, topic, 0, |read| read.end_offset == 3);
+        cluster.append(topic, &["new"], BatchOptions::default());
+        await_read(&mut cluster, topic, 0, |read| read.values == values);
+        await_read(&mut cluster, topic, 3, |read| read.values == ["new"]);
+    }
+}
+
+#[test]
+fn torn_logs_keep_their_start_and_their_end() {
+    assert_torn_logs_keep_their_offsets("logs", |dir, connect| {
+        let config = BrokerConfig::new(dir, 2, connect, &LINES);
+        (config.addr(), (config.start(), config))
+    });
+}
+
+#[test]
+fn torn_logs_keep_their_start_and_their_end_on_apaches_broker() {
+    let java = java_or_skip!();
+    assert_torn_logs_keep_their_offsets("kafka-logs", |dir, connect| {
+        let apache = JavaBroker::start(java, "3.9.2", dir, 2, connect, &LINES);
+        (apache.addr(), apache)
+    });
 }
 
 #[test]

@@ -55,7 +55,7 @@ impl Cluster {
 
     pub(super) fn tool(&self, name: &str, args: &[&str]) -> Finished {
         let mut command = Command::new(binary("kafka-tools"));
-        let server = self.addrs[&2].to_string();
+        let server = self.addrs.range(2..).next().unwrap().1.to_string();
         command.args([name, "--bootstrap-server", &server]).args(args);
         run(command, b"")
     }

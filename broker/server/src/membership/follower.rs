@@ -2,10 +2,11 @@
 //!
 //! - After a gap, a notification that cannot be read, or a new session, everything of that kind is read again.
 //! - A znode that may not be read affects only its own entity. It is tried again, because `setAcl` sends no notification.
+//! - ZooKeeper drops a watch that fires while its folder may not be read. So a probe looks for changes once per session timeout.
 //! - A lost connection is no such case: each read waits for the next connection, so the changes keep their order.
 #![allow(clippy::disallowed_methods, reason = "a driver: it times the retries")]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use bytes::Bytes;
 use proto::zk::ErrorCode;
 use proto::zk::stat::Stat;
 use proto_client::zk_client::{Error, ZkClient};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 use tracing::error;
 
 use super::configs;
@@ -33,6 +34,8 @@ pub(super) struct Follower<'a> {
     folders: Vec<&'static str>,
     /// Folders whose last look has failed, so they may have no watch.
     failed: BTreeSet<&'static str>,
+    /// The zxid of each folder's last change of children, at its last listing.
+    listed: BTreeMap<&'static str, i64>,
     retry_at: Instant,
 }
 
@@ -43,8 +46,15 @@ impl<'a> Follower<'a> {
         folders.extend(broker.tokens.iter().map(|_| TOKEN_CHANGES));
 
         let retry_at = Instant::now() + RETRY_PAUSE;
-        let mut follower =
-            Self { client, broker, inbox, folders, failed: BTreeSet::new(), retry_at };
+        let mut follower = Self {
+            client,
+            broker,
+            inbox,
+            folders,
+            failed: BTreeSet::new(),
+            listed: BTreeMap::new(),
+            retry_at,
+        };
         for folder in follower.folders.clone() {
             follower.on_watch_fired(folder).await;
         }
@@ -74,6 +84,38 @@ impl<'a> Follower<'a> {
         }
     }
 
+    /// Waits for a session timeout, and then reads the zxid of each folder's last change of children.
+    pub(super) fn probe(&self) -> impl Future<Output = BTreeMap<&'static str, i64>> + use<'a> {
+        let client = self.client;
+        let folders = self.folders.clone();
+        let pause = self.broker.config().zookeeper_session_timeout();
+        async move {
+            sleep(pause).await;
+
+            let mut found = BTreeMap::new();
+            for folder in folders {
+                match client.exists(folder, false).await {
+                    Ok(Some(stat)) => _ = found.insert(folder, stat.pzxid),
+                    // A folder that may not be read counts as changed.
+                    Err(error) if error.code() == Some(ErrorCode::NoAuth) => {
+                        _ = found.insert(folder, i64::MAX)
+                    }
+                    Ok(None) | Err(_) => {}
+                }
+            }
+            found
+        }
+    }
+
+    /// Lists the folders that have changed without an event.
+    pub(super) async fn on_probed(&mut self, found: BTreeMap<&'static str, i64>) {
+        for (folder, zxid) in found {
+            if self.listed.get(folder).is_none_or(|listed| *listed < zxid) {
+                self.on_watch_fired(folder).await;
+            }
+        }
+    }
+
     /// Waits until [`Self::retry`] is due, which may be for ever.
     pub(super) async fn wait_for_retry(&self) {
         if self.failed.is_empty() && self.broker.unreadable_znodes().is_empty() {
@@ -98,7 +140,7 @@ impl<'a> Follower<'a> {
         self.retry_at = Instant::now() + RETRY_PAUSE;
     }
 
-    async fn list_and_apply(&self, folder: &'static str) -> Result<(), Error> {
+    async fn list_and_apply(&mut self, folder: &'static str) -> Result<(), Error> {
         let (names, stat) = match access::retry(|| self.client.get_children(folder, true)).await {
             // A tool creates a removed folder again with its next change.
             Err(error) if error.code() == Some(ErrorCode::NoNode) => {
@@ -110,6 +152,7 @@ impl<'a> Follower<'a> {
             listed => listed?,
         };
         self.inbox.on_listed(folder, names.len());
+        self.listed.insert(folder, stat.pzxid);
 
         self.apply_until(folder, &stat).await?;
         purge(self.client, folder, names).await

@@ -409,6 +409,7 @@ impl ClusterMembership {
     /// Handles watches, the controller's election and events, and requests to the controller, until the session ends.
     async fn serve(&mut self, client: &ZkClient, inbox: &Inbox) {
         let mut follower = Follower::start(client, self.broker.clone(), inbox).await;
+        let mut probe = Box::pin(follower.probe());
         read_protocols(client, &self.broker).await;
         members::join(client, &self.broker).await;
         missed_deletions::watch(client, &self.broker);
@@ -464,6 +465,11 @@ impl ClusterMembership {
                 () = wait_for_signal(&mut own_queue_drained), if own_queue_drained.is_some() => {
                     own_queue_drained = None;
                     self.mark_joined();
+                    Ok(())
+                }
+                found = &mut probe => {
+                    follower.on_probed(found).await;
+                    probe.set(follower.probe());
                     Ok(())
                 }
                 () = follower.wait_for_retry() => {

@@ -151,6 +151,18 @@ fn removed_rights_end_after_a_gap_an_unreadable_znode_and_a_new_session() {
         drop(lab.zkcli(&["delete", &lab.notify(right, OPEN)]))
     });
     lab.assert_removal_counts("unreadable", |right| drop(lab.notify(right, UNREADABLE)));
+
+    // ZooKeeper drops a watch that fires while its folder is unreadable.
+    let unwatched = lab.grant("unwatched");
+    for right in &unwatched {
+        let (folder, _) = right.sequence.rsplit_once('/').unwrap();
+        lab.zkcli(&["setAcl", folder, UNREADABLE]);
+        lab.zkcli(&["delete", &right.znode]);
+        lab.notify(right, OPEN);
+        lab.zkcli(&["setAcl", folder, OPEN]);
+    }
+    unwatched.iter().for_each(|right| right.await_state(false));
+
     assert!(!lab.broker.log().contains("resigned"));
     lab.assert_removal_counts("session", |_| {
         let mut client = ZkClient::connect(lab.zookeeper.addr(), 30_000).unwrap();

@@ -2,13 +2,13 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use proto_status::tool::deployment;
 
 use super::processes::{Process, user_name};
 use super::servers::{Found, read_record};
-use super::{is_same_file, output, read_text};
+use super::{STATE, is_same_file, output, read_text};
 use crate::Failure;
 use crate::facts::Service;
 
@@ -62,11 +62,32 @@ fn find_stopped_user(service: Service, data: Option<&str>) -> Result<String, Fai
     Ok(file.map_or(service.to_string(), |file| user_name(file.uid())))
 }
 
-/// Returns the start and stop scripts of the installation that has this file, unless the package replaces them.
-fn find_scripts(service: Service, config: &str) -> Vec<String> {
+/// Returns the start and stop scripts of the server's installation. `forwarded` lists those that an earlier run has replaced.
+fn find_scripts(
+    service: Service,
+    config: &str,
+    process: Option<&Process>,
+    forwarded: &str,
+) -> Vec<String> {
     let mut folders = Path::new(config).ancestors().skip(1).take(2);
     let folder = folders.find(|folder| CONFIG_FOLDERS.iter().any(|name| folder.ends_with(name)));
-    let Some(home) = folder.and_then(Path::parent) else { return Vec::new() };
+    let of_config = folder.and_then(Path::parent).map(PathBuf::from);
+
+    // The file may lie elsewhere, as in /etc/kafka. Then Apache's process shows the installation, and later the list.
+    let of_process = process.and_then(Process::find_apache_home);
+    let mut found =
+        of_config.into_iter().chain(of_process).map(|home| list_scripts(service, &home));
+    found.find(|scripts| !scripts.is_empty()).unwrap_or_else(|| {
+        let is_own = |script: &&str| {
+            let home = Path::new(script).ancestors().nth(2);
+            home.is_some_and(|home| list_scripts(service, home).iter().any(|own| own == script))
+        };
+        forwarded.lines().filter(is_own).map(Into::into).collect()
+    })
+}
+
+/// Returns the start and stop scripts of an installation, unless the package replaces them.
+fn list_scripts(service: Service, home: &Path) -> Vec<String> {
     let is_system = ["/", "/usr", "/usr/local"].iter().any(|own| home == Path::new(own));
 
     // If `bin` is a link to the package's folder, a forwarder would replace the script that it calls.
@@ -82,7 +103,7 @@ fn find_scripts(service: Service, config: &str) -> Vec<String> {
     // A link leads to another script of the list, or to a file that other software owns.
     let paths = names.iter().map(|name| home.join("bin").join(name));
     let files = paths.filter(|path| path.is_file() && !path.is_symlink());
-    files.map(|path| path.display().to_string()).collect()
+    files.map(|path| path.display().to_string()).filter(|path| is_plain(path)).collect()
 }
 
 fn is_on_own_disk(folder: &str) -> bool {
@@ -103,7 +124,8 @@ impl Found {
         layout.mounted_folders =
             self.folders.iter().filter(|folder| is_on_own_disk(folder)).cloned().collect();
 
-        layout.scripts = find_scripts(service, &layout.config);
+        let forwarded = read_text(&format!("{STATE}/forwarded"))?.unwrap_or_default();
+        layout.scripts = find_scripts(service, &layout.config, self.process.as_ref(), &forwarded);
         for script in &layout.scripts {
             let text = read_text(script)?.unwrap_or_default();
             self.server.has_former_scripts |= !text.contains(FORWARDER_MARK);
@@ -113,5 +135,33 @@ impl Found {
         let rule = rules.lines().find(|line| line.ends_with(&format!(" stop {service}")));
         self.server.permitted_user = rule.and_then(|line| line.split(' ').next()).map(Into::into);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scripts_far_from_their_configuration_are_found() {
+        let dir = tempfile::tempdir().unwrap();
+        let bin = dir.path().canonicalize().unwrap().join("bin").display().to_string();
+        let script = format!("{bin}/kafka-server-start.sh");
+        fs::create_dir(&bin).unwrap();
+        fs::write(&script, "").unwrap();
+        fs::write(format!("{bin}/zookeeper-server-start.sh"), "").unwrap();
+        let apache = Process {
+            pid: std::process::id(),
+            service: Service::Kafka,
+            is_java: true,
+            uid: 0,
+            words: vec!["java".into(), "-cp".into(), format!(":/srv/a.jar:{bin}/../libs/b.jar")],
+            config: "/etc/kafka/server.properties".into(),
+            unit: None,
+        };
+
+        assert_eq!(find_scripts(Service::Kafka, &apache.config, Some(&apache), ""), [&*script]);
+        assert_eq!(find_scripts(Service::Kafka, &apache.config, None, &script), [&*script]);
+        assert!(find_scripts(Service::ZooKeeper, "/etc/zoo.cfg", None, &script).is_empty());
     }
 }

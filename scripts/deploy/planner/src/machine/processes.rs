@@ -1,7 +1,7 @@
 //! Finds the processes that look like a server, ours or Apache's.
 
 use std::fs;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use nix::unistd::{Uid, User};
@@ -96,6 +96,14 @@ impl Process {
         let folder = Path::new(&self.words[0]).parent().unwrap_or(Path::new(""));
         self.unit == Some(format!("{}.service", self.service))
             && ["/opt/zookeeper/lib", "/opt/kafka/libs"].iter().any(|own| is_same_file(folder, own))
+    }
+
+    /// Returns the installation whose script has started this JVM. Apache's scripts put `bin/..` into the class path.
+    pub(super) fn find_apache_home(&self) -> Option<PathBuf> {
+        let class_path = self.words.iter().skip_while(|word| *word != "-cp").nth(1)?;
+        let mut folders = class_path.split(':').flat_map(|entry| Path::new(entry).ancestors());
+        let home = folders.find(|folder| folder.ends_with("bin/.."))?;
+        Path::new(&format!("/proc/{}/cwd", self.pid)).join(home).canonicalize().ok()
     }
 
     pub(super) fn java_variables(&self) -> Vec<String> {

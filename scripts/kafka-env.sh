@@ -89,6 +89,19 @@ exec_check() { # program, --check, argument...
   exec "$@"
 }
 
+# Warns if KAFKA_OPTS has an option that the unit does not set. The option may have a password, so it is not printed.
+warn_of_lost_options() { # unit
+  local option options own variable=KAFKA_OPTS
+  [ "$1" = kafka ] || variable=SERVER_JVMFLAGS
+  own=$(systemctl show --property=Environment --value "$1")
+  read -ra options <<< "${KAFKA_OPTS//$'\n'/ }"
+  for option in "${options[@]}"; do
+    [[ " $own " != *[\ =]"$option"[\ \"]* ]] || continue
+    echo "Warning: The server runs in its unit, which does not get your KAFKA_OPTS. Set $variable there: sudo systemctl edit $1" >&2
+    return
+  done
+}
+
 # Ends the script if a unit of deploy.sh has taken the start, or if the file is a sample that this machine does not use.
 pass_to_unit() { # program, unit, the server's arguments...
   local pid
@@ -102,6 +115,7 @@ pass_to_unit() { # program, unit, the server's arguments...
     exit
   fi
   "$1" --control start-unit "$kafka_home" "$3" || return 0
+  [ -z "${KAFKA_OPTS:-}" ] || warn_of_lost_options "$2"
   [ "${daemon_mode:-}" != yes ] || exit 0
 
   # In the foreground the script lasts as long as the server, and its own end stops the server.

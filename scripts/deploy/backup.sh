@@ -195,5 +195,10 @@ report_backup() {
   [ $has_found_damage = no ] || fail "the new run in $backup has all records and znodes, but earlier runs are damaged: see above"
   [ ${#absent_machines[@]} = 0 ] ||
     fail "the new run in $backup has all records and znodes, but not the present settings of ${absent_machines[*]}"
+  # Nothing tells a former broker from one that is switched off on a machine that this run does not name.
+  if [ ${#former_brokers[@]} != 0 ]; then
+    heading "The backup in $backup has all records of these machines, but none of the absent broker(s) ${former_brokers[*]}"
+    return
+  fi
   heading "The backup in $backup is complete"
 }

@@ -1,6 +1,6 @@
 //! State that a run inherits from the cluster or from a backup: revocations and layouts.
 
-use harness::proc::{run, wait_until};
+use harness::proc::{repo_root, run, wait_until};
 
 use super::pis::{Pis, shell};
 
@@ -96,4 +96,27 @@ fn restore_names_the_missing_parts_of_a_layout_and_then_has_all_of_it() {
     pis.on(0, "cd /home/anna; rm -r bin; ln -s /opt/kafka/bin bin");
     deploy(&pis, "", 0);
     pis.on(0, "test ! -e /opt/kafka/bin/kafka-server-start.sh.before-deploy");
+}
+
+#[test]
+fn start_through_the_unit_warns_of_options_that_the_unit_lacks() {
+    for (options, warns) in [("-Db=2", false), ("-Db=2 -Da=1", false), ("-Da=1 -Db=secret", true)] {
+        let script = format!(
+            r#"systemctl() {{ echo 'A=b "KAFKA_OPTS=-Da=1 -Db=2"'; }}
+            . scripts/kafka-env.sh; KAFKA_OPTS='{options}' warn_of_lost_options kafka 2>&1"#
+        );
+        let printed = shell(&script, repo_root());
+        assert_eq!(printed.contains("systemctl edit kafka"), warns, "{options}");
+        assert!(!printed.contains("secret"));
+    }
+}
+
+#[test]
+fn backup_without_an_absent_broker_is_not_called_complete() {
+    for (absent, expected) in [("", "is complete"), ("4", "none of the absent broker(s) 4")] {
+        let script = format!(
+            "heading() {{ echo $1; }}; . scripts/deploy/backup.sh; former_brokers=({absent}); report_backup"
+        );
+        assert!(shell(&script, repo_root()).contains(expected));
+    }
 }

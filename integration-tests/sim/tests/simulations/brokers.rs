@@ -70,7 +70,7 @@ fn swapped_addresses_break_nothing() {
 
 #[test]
 fn adopted_logs_return_to_the_isr() {
-    exercise("late-topic-id", 2, &["log adopted outside the ISR"], &["ReplicasAreEqual"]);
+    exercise("late-topic-id", 1, &["log adopted outside the ISR"], &["InSyncHasAll", "Heals"]);
 }
 
 #[test]

@@ -33,8 +33,6 @@ pub(super) struct FollowedPartition {
     pub(super) follower: Option<Follower>,
     /// until its records are known to be the leader's, after a jump of the leader epoch or a change of the topic id
     pub(super) search: Option<ForkSearch>,
-    /// false if the log may be that of a deleted topic, which has used the same epochs
-    pub(super) trusts_epochs: bool,
     /// the next offset of a restored log that has to be compared
     pub(super) unconfirmed_from: Option<i64>,
     /// what was last requested of the leader in this session; none: it does not know this partition
@@ -67,7 +65,6 @@ impl FollowedPartition {
             topic_id,
             follower: None,
             search: None,
-            trusts_epochs: true,
             unconfirmed_from: None,
             requested: None,
             leader_offsets: LeaderOffsets::UNKNOWN,
@@ -85,10 +82,20 @@ impl FollowedPartition {
         self.search.as_ref().map_or(SearchStep::Finish, ForkSearch::next_step)
     }
 
+    fn is_comparing(&self) -> bool {
+        self.search.is_some() || self.unconfirmed_from.is_some()
+    }
+
+    /// Whether the partition fetches from its end, and has not yet taken a high watermark in this role.
+    pub(super) fn awaits_offsets(&self) -> bool {
+        let is_fetching = self.requested.is_some() && !self.is_comparing();
+        is_fetching && self.leader_offsets == LeaderOffsets::UNKNOWN
+    }
+
     /// Returns the follower's next step. A search begins only when the epochs are compared, and a fetch that compares them
     /// could add the follower to the ISR.
     pub(super) fn next_action(&self, mut leader: LeaderFeatures) -> Option<Next> {
-        leader.compares_on_fetch &= self.search.is_none() && self.unconfirmed_from.is_none();
+        leader.compares_on_fetch &= !self.is_comparing();
         let mut next = self.follower.as_ref()?.next_action(leader);
         if let Next::Fetch { offset, .. } = &mut next {
             *offset = match self.search_step() {
@@ -151,10 +158,10 @@ impl FollowedPartition {
                 self.failures = Failures::default();
             }
             (Step::ReadState, search) | (Step::Cut, search @ Some(_)) => {
-                *search = if self.trusts_epochs {
-                    ForkSearch::begin(done.log, self.leader_epoch)
-                } else {
+                *search = if done.is_adopted {
                     ForkSearch::of_log(done.log)
+                } else {
+                    ForkSearch::begin(done.log, self.leader_epoch)
                 };
             }
             _ => {}

@@ -9,7 +9,7 @@ use broker_common::set_aside::{self, Cut};
 use proto::kafka::Uuid;
 
 use super::LogManager;
-use crate::log::{checkpoint, file};
+use crate::log::{Log, checkpoint, file};
 use crate::shard::disk::folders;
 use crate::shard::shared::dirs::{delete_name, parse_stray_name};
 use crate::shard::shared::placement::Dirs;
@@ -149,6 +149,19 @@ impl LogManager {
         let dirs = self.dirs.clone();
         let partition = partition.clone();
         run_blocking(move || dirs.remove_set_aside(&partition, &path)).await
+    }
+
+    /// Notes in the folder of a partition that its records may be those of a deleted topic.
+    pub async fn mark_adopted(
+        &self,
+        partition: &TopicPartition,
+    ) -> Result<io::Result<()>, ShardGone> {
+        let dirs = self.dirs.clone();
+        let partition = partition.clone();
+        run_blocking(move || {
+            Log::mark_adopted(&dirs.usable_dir_of(&partition).ok_or(io::ErrorKind::NotFound)?)
+        })
+        .await
     }
 
     /// Replaces the topic id in the folder of a partition.

@@ -16,8 +16,8 @@ use crate::kafka_client::offsets::{TopicPartition, commit};
 
 /// One heartbeat without an answer does not hold up the next one.
 const MAX_HEARTBEATS_IN_FLIGHT: usize = 2;
-/// The time for which a commit is repeated while the other members wait for a rebalance.
-const REBALANCE_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time in which a working coordinator answers a commit (Java: `offsets.commit.timeout.ms`).
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The offsets of a commit, and why it has failed.
 pub(super) type Committed = (BTreeMap<TopicPartition, i64>, Option<String>);
@@ -114,7 +114,7 @@ impl Consumer {
         let mut positions = self.fetcher.positions().clone();
         positions.retain(|(topic, _), _| self.known.contains_key(topic));
         self.fetcher.assign(positions);
-        self.begin_auto_commit(REBALANCE_COMMIT_TIMEOUT);
+        self.begin_auto_commit(COMMIT_TIMEOUT);
         self.wait_for_commit().await;
 
         let topics: Vec<Str> = match &self.subscription {
@@ -254,8 +254,17 @@ impl Consumer {
     /// Commits what was handed out, where commits go by themselves, and leaves the group. It takes `limit` at most.
     pub async fn close(mut self, limit: Duration) {
         let begun = Instant::now();
-        self.begin_auto_commit(limit);
-        if let Err(_) | Ok(Some((_, Some(_)))) = timeout(limit, self.wait_for_commit()).await {
+        let commit = async {
+            loop {
+                self.begin_auto_commit(limit);
+                match timeout(COMMIT_TIMEOUT, self.wait_for_commit()).await {
+                    Ok(committed) => return committed,
+                    // The coordinator may hang, and have a successor by now.
+                    Err(_) => self.cluster.drop_coordinators(),
+                }
+            }
+        };
+        if let Err(_) | Ok(Some((_, Some(_)))) = timeout(limit, commit).await {
             tracing::warn!(
                 "The last offsets are not committed, so the group may get their records again."
             );

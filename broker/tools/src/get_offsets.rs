@@ -93,6 +93,9 @@ async fn execute(options: &Options) -> Result<(), Failure> {
     }
 
     if times.is_empty() {
+        if let Some(named) = options.topic_partitions.as_ref().or(options.partitions.as_ref()) {
+            tracing::warn!("No partition matches {named}.");
+        }
         return Err(Failure::new(
             "Could not match any topic-partitions with the specified filters",
         ));

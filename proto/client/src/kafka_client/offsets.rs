@@ -243,7 +243,8 @@ pub(super) async fn fetch_committed(
     cluster.repeat(Target::Group(group), ask, |answer| answer.as_ref().err().copied()).await
 }
 
-async fn ask_for_committed(
+/// Asks a coordinator once.
+pub async fn ask_for_committed(
     coordinator: Connection,
     group: &str,
     partitions: Option<&[TopicPartition]>,

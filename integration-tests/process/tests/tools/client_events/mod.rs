@@ -136,6 +136,10 @@ impl Scene {
         // Only a hung broker may be left because of a timeout.
         let timeout = if event == Event::Hung { 10_000 } else { 600_000 };
         let mut client = format!("request.timeout.ms={timeout}\ndefault.api.timeout.ms=600000\n");
+        if event == Event::Hung {
+            // Apache's admin client notices a timeout only when something else wakes it. By then there is a new leader.
+            client += "metadata.max.age.ms=45000\n";
+        }
         let mut security =
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,OUTER:PLAINTEXT".to_owned();
         if event == Event::KilledWithTlsAndSasl {

@@ -225,7 +225,8 @@ impl ClassicGroup {
     }
 
     fn is_common(&self, protocol: &str) -> bool {
-        self.supporters.get(protocol) == Some(&self.members.len())
+        // The last member may leave during a rebalance that still waits for a new one.
+        self.supporters.get(protocol).copied().unwrap_or(0) == self.members.len()
     }
 
     pub(crate) fn remove(&mut self, member_id: &str) -> Option<Member> {

@@ -228,6 +228,11 @@ fn run(seed: u64) {
 }
 
 #[test]
+fn member_joins_a_rebalance_that_all_others_have_left() {
+    (1_798_909_073..1_798_909_103).for_each(run);
+}
+
+#[test]
 fn no_partition_has_two_owners() {
     let base: u64 = std::env::var("TEST_SEED").map_or(0, |seed| seed.parse().unwrap());
     let count = if std::env::var("ENSEMBLES").is_ok() { 2000 } else { 30 };

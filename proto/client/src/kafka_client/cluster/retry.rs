@@ -46,7 +46,8 @@ impl Backoff {
 /// The attempts of one request.
 pub(crate) struct Retry<'a> {
     cluster: &'a Cluster,
-    begun: Instant,
+    /// The time for retries begins with the first failure, because a hung broker can outlast all of it.
+    failed: Option<Instant>,
     connected: Instant,
     pauses: u32,
     refusals: u32,
@@ -57,11 +58,10 @@ pub(crate) struct Retry<'a> {
 
 impl<'a> Retry<'a> {
     pub(crate) fn new(cluster: &'a Cluster) -> Self {
-        let now = Instant::now();
         Self {
             cluster,
-            begun: now,
-            connected: now,
+            failed: None,
+            connected: Instant::now(),
             pauses: 0,
             refusals: 0,
             has_lost_request: false,
@@ -70,7 +70,7 @@ impl<'a> Retry<'a> {
     }
 
     pub(crate) fn waited(&self) -> Duration {
-        self.begun.elapsed()
+        self.failed.map_or(Duration::ZERO, |at| at.elapsed())
     }
 
     fn has_time(&self) -> bool {
@@ -78,6 +78,7 @@ impl<'a> Retry<'a> {
     }
 
     pub(crate) async fn pause(&mut self) {
+        self.failed.get_or_insert_with(Instant::now);
         self.cluster.lock().txn_coordinator = None;
         sleep(self.cluster.backoff.between_questions(self.pauses)).await;
         self.pauses = self.pauses.saturating_add(1);
@@ -134,9 +135,16 @@ impl<'a> Retry<'a> {
 
     pub(super) async fn after_lost_request(&mut self, error: CallError) -> Result<(), CallError> {
         self.has_lost_request = true;
-        if matches!(error, CallError::Closed(_)) && self.connected.elapsed() < REFUSAL_TIME {
+        let is_closed = matches!(error, CallError::Closed(_));
+        if is_closed && self.connected.elapsed() < REFUSAL_TIME {
             self.refusals += 1;
+        } else if is_closed && self.has_time() && self.cluster.brokers().is_empty() {
+            // A broker that starts opens its port first, and later closes the connections that it has kept waiting.
+            self.report(&format!("{error}, as while a broker starts"));
+            self.pause().await;
+            return Ok(());
         }
+
         if self.refusals == MAX_REFUSALS {
             return Err(error);
         }
@@ -156,6 +164,7 @@ impl<'a> Retry<'a> {
         if self.waited() >= REPORT_AFTER {
             self.report(&format!("{} answers {code}", broker.address()));
         }
+        self.failed.get_or_insert_with(Instant::now);
         match code {
             ErrorCode::CONCURRENT_TRANSACTIONS => sleep(COMPLETION_TIME).await,
             _ => self.pause().await,

@@ -98,6 +98,7 @@ stop_other_server() { # service
   echo "${server[$1.exporter]:-}" | replace_file "$state/$1.exporter"
   [ "$(< "/proc/$number/comm")" != java ] || echo "$unit" | replace_file "$state/$1.unit"
   [ -z "${server[$1.jar]:-}" ] || echo "${server[$1.jar]}" | replace_file "$state/$1.jar"
+  [ -z "${server[$1.home]:-}" ] || echo "${server[$1.home]}" | replace_file "$state/$1.home"
   [ -z "$unit" ] || systemctl disable --now "$unit"
   kill "$number" 2> /dev/null || true
   while grep -qs '^State:\s*[^Z[:space:]]' "/proc/$number/status"; do

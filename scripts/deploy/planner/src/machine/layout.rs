@@ -62,21 +62,26 @@ fn find_stopped_user(service: Service, data: Option<&str>) -> Result<String, Fai
     Ok(file.map_or(service.to_string(), |file| user_name(file.uid())))
 }
 
+/// Returns the installation of the replaced server, from the records `home` and `jar`. Release 1.4.0 has written only the second.
+fn find_former_home(home: Option<&str>, jar: Option<&str>) -> Option<PathBuf> {
+    let of_jar = jar.and_then(|jar| Some(jar.rsplit_once("/libs/")?.0));
+    home.or(of_jar).map(PathBuf::from)
+}
+
 /// Returns the start and stop scripts of the server's installation. `forwarded` lists those that an earlier run has replaced.
 fn find_scripts(
     service: Service,
     config: &str,
-    process: Option<&Process>,
+    apache_home: Option<PathBuf>,
     forwarded: &str,
 ) -> Vec<String> {
     let mut folders = Path::new(config).ancestors().skip(1).take(2);
     let folder = folders.find(|folder| CONFIG_FOLDERS.iter().any(|name| folder.ends_with(name)));
     let of_config = folder.and_then(Path::parent).map(PathBuf::from);
 
-    // The file may lie elsewhere, as in /etc/kafka. Then Apache's process shows the installation, and later the list.
-    let of_process = process.and_then(Process::find_apache_home);
+    // The file may lie elsewhere, as in /etc/kafka. A new card then has only the list.
     let mut found =
-        of_config.into_iter().chain(of_process).map(|home| list_scripts(service, &home));
+        of_config.into_iter().chain(apache_home).map(|home| list_scripts(service, &home));
     found.find(|scripts| !scripts.is_empty()).unwrap_or_else(|| {
         let is_own = |script: &&str| {
             let home = Path::new(script).ancestors().nth(2);
@@ -124,8 +129,14 @@ impl Found {
         layout.mounted_folders =
             self.folders.iter().filter(|folder| is_on_own_disk(folder)).cloned().collect();
 
+        let home = read_record(service, "home")?;
+        let jar = read_record(service, "jar")?;
+        let running_home = self.process.as_ref().and_then(Process::find_apache_home);
+        let apache_home =
+            running_home.or_else(|| find_former_home(home.as_deref(), jar.as_deref()));
+
         let forwarded = read_text(&format!("{STATE}/forwarded"))?.unwrap_or_default();
-        layout.scripts = find_scripts(service, &layout.config, self.process.as_ref(), &forwarded);
+        layout.scripts = find_scripts(service, &layout.config, apache_home, &forwarded);
         for script in &layout.scripts {
             let text = read_text(script)?.unwrap_or_default();
             self.server.has_former_scripts |= !text.contains(FORWARDER_MARK);
@@ -160,7 +171,15 @@ mod tests {
             unit: None,
         };
 
-        assert_eq!(find_scripts(Service::Kafka, &apache.config, Some(&apache), ""), [&*script]);
+        let home = bin.strip_suffix("/bin").unwrap();
+        let jar = format!("{home}/libs/kafka_2.13-3.9.0.jar");
+        for found in [
+            apache.find_apache_home(),
+            find_former_home(Some(home), None),
+            find_former_home(None, Some(jar.as_str())),
+        ] {
+            assert_eq!(find_scripts(Service::Kafka, &apache.config, found, ""), [&*script]);
+        }
         assert_eq!(find_scripts(Service::Kafka, &apache.config, None, &script), [&*script]);
         assert!(find_scripts(Service::ZooKeeper, "/etc/zoo.cfg", None, &script).is_empty());
     }

@@ -134,6 +134,8 @@ impl Host {
                 "jar",
                 &process.and_then(|one| one.apache_broker()).map(|one| one.jar).unwrap_or_default(),
             );
+            let home = process.and_then(|one| one.find_apache_home()).unwrap_or_default();
+            add("home", home.to_str().filter(|path| layout::is_plain(path)).unwrap_or_default());
             add("is_managed", if server.runs == Some(Runs::Unit) { "yes" } else { "" });
             found.folders.iter().for_each(|folder| add("folders", folder));
             process

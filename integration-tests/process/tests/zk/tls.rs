@@ -487,3 +487,36 @@ fn a_start_with_bad_stores_names_the_file() {
     let output = start_fails(&secure);
     assert!(output.contains("set ssl.keyStore.location"), "{output}");
 }
+
+#[test]
+fn status_uses_the_clients_stores_if_the_server_refuses_its_own_certificate() {
+    let secure = Secure::new();
+    let clients = Authority::new(&secure.dir.path().join("clients"));
+    let key_store = clients.certify("client", "/CN=client", "DNS:client", 99);
+    let secure =
+        secure.with(&format!("ssl.trustStore.location={}", clients.path("ca.pem").display()));
+    let _server = secure.config.start_ours();
+
+    // The command prefers a port without TLS, so its file has none.
+    let lines = [
+        format!("dataDir={}", secure.dir.path().display()),
+        format!("secureClientPort={}", secure.port.number()),
+        format!("ssl.keyStore.location={}", secure.ca.path("server.pem").display()),
+        format!("ssl.trustStore.location={}", clients.path("ca.pem").display()),
+    ];
+    std::fs::write(secure.dir.path().join("status.cfg"), lines.join("\n")).unwrap();
+    let status = |flags: &str| {
+        let mut command = Command::new(binary("zk-server"));
+        command.current_dir(secure.dir.path()).env("CLIENT_JVMFLAGS", flags);
+        command.args(["--control", "status", ".", "status.cfg", "pid", "out"]);
+        run(command, b"")
+    };
+
+    let flags = format!(
+        "-Dzookeeper.ssl.keyStore.location={} -Dzookeeper.ssl.trustStore.location={}",
+        key_store.display(),
+        secure.ca.path("ca.pem").display()
+    );
+    wait_until("the mode", || status(&flags).stdout.contains("Mode: standalone"));
+    assert!(!status("").status.success());
+}

@@ -32,7 +32,12 @@ pub fn send_word(arguments: &[String]) -> ExitCode {
     }
 }
 
-fn ask(host: &str, port: &str, word: &str, is_secure: bool) -> Result<String, Box<dyn Error>> {
+pub(crate) fn ask(
+    host: &str,
+    port: &str,
+    word: &str,
+    is_secure: bool,
+) -> Result<String, Box<dyn Error>> {
     let port = port.parse()?;
 
     // As in Java, the argument decides about TLS, and the property does not.

@@ -22,7 +22,7 @@ pub(super) mod arguments;
 mod commons_cli;
 mod ensemble;
 pub(super) mod fail;
-mod four_letter;
+pub(super) mod four_letter;
 mod history_expansion;
 mod input;
 mod nodes;

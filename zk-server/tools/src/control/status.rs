@@ -8,6 +8,7 @@ use proto_status::control::unit_of_main_process;
 
 use super::Instance;
 use super::client_port::ClientPort;
+use crate::cli::four_letter;
 
 pub(super) fn run(instance: &Instance<'_>) -> ExitCode {
     let Some(port) = ClientPort::find(instance, |line| out!("{line}")) else {
@@ -23,7 +24,12 @@ pub(super) fn run(instance: &Instance<'_>) -> ExitCode {
         }
     }
 
-    let answer = port.ask(instance).unwrap_or_default();
+    let mut answer = port.ask(instance).unwrap_or_default();
+    if answer.is_empty() && *is_secure {
+        // The server may refuse its own certificate from a client. Apache's script uses the stores of `CLIENT_JVMFLAGS`.
+        answer = four_letter::ask(host, &number.to_string(), "srvr", true).unwrap_or_default();
+    }
+
     if let Some(mode) = answer.lines().find(|line| line.starts_with("Mode")) {
         out!("{mode}");
         return ExitCode::SUCCESS;

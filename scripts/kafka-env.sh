@@ -89,15 +89,15 @@ exec_check() { # program, --check, argument...
   exec "$@"
 }
 
-# Warns if KAFKA_OPTS has an option that the unit does not set. The option may have a password, so it is not printed.
-warn_of_lost_options() { # unit
-  local option options own variable=KAFKA_OPTS
+# Warns of an option of the caller that the unit does not set. The option may have a password, so it is not printed.
+warn_of_lost_options() { # unit [options in the place of KAFKA_OPTS]
+  local option options own given=${2:-$KAFKA_OPTS} variable=KAFKA_OPTS
   [ "$1" = kafka ] || variable=SERVER_JVMFLAGS
   own=$(systemctl show --property=Environment --value "$1")
-  read -ra options <<< "${KAFKA_OPTS//$'\n'/ }"
+  read -ra options <<< "${given//$'\n'/ }"
   for option in "${options[@]}"; do
     [[ " $own " != *[\ =]"$option"[\ \"]* ]] || continue
-    echo "Warning: The server runs in its unit, which does not get your KAFKA_OPTS. Set $variable there: sudo systemctl edit $1" >&2
+    echo "Warning: The server runs in its unit, which does not get the Java options of your shell. Set $variable there: sudo systemctl edit $1" >&2
     return
   done
 }

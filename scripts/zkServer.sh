@@ -7,6 +7,8 @@
 # SERVER_JVMFLAGS, JVMFLAGS (-Dname=value counts). JMXPORT and its kin have no effect: JMX needs a JVM.
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 script=$0
+# zkEnv.sh adds the options of java.env, which a unit reads too.
+given_server_flags=$SERVER_JVMFLAGS given_flags=$JVMFLAGS
 ZOOBINDIR=$(cd "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")" && pwd)
 if [ -e "$ZOOBINDIR/../libexec/zkEnv.sh" ]; then
   . "$ZOOBINDIR/../libexec/zkEnv.sh"
@@ -59,6 +61,7 @@ case $command in
 esac
 
 if [ "$command" = restart ]; then
+  SERVER_JVMFLAGS=$given_server_flags JVMFLAGS=$given_flags
   "$BASH" "$script" --config "$ZOOCFGDIR" stop "$ZOOCFG" || exit
   exec "$BASH" "$script" --config "$ZOOCFGDIR" start "$ZOOCFG"
 fi
@@ -106,6 +109,16 @@ ZOO_LOG_FILE=${ZOO_LOG_FILE:-zookeeper-$USER-server-$HOSTNAME.log}
 out=$ZOO_LOG_DIR/zookeeper-$USER-server-$HOSTNAME.out
 options+=("-Dzookeeper.log.dir=$ZOO_LOG_DIR" "-Dzookeeper.log.file=$ZOO_LOG_FILE")
 pid_file=${ZOOPIDFILE:-$data_dir/zookeeper_server.pid}
+
+# A unit of deploy.sh may take the start, and a lost option may be one that requires logins.
+if [[ $command = start && "$given_server_flags $given_flags" =~ -D|-javaagent ]] &&
+  [ "$ZOOCFG" -ef "$("$program" --control print-file "$ZOOKEEPER_PREFIX")" ]; then
+  "$program" --control start "$ZOOKEEPER_PREFIX" "$ZOOCFG" "$pid_file" "$out" "${options[@]}" || exit
+  # shellcheck source=/dev/null
+  . /opt/kafka/bin/kafka-env.sh
+  ! systemctl is-active --quiet zookeeper || warn_of_lost_options zookeeper "$given_server_flags $given_flags"
+  exit 0
+fi
 
 case $command in
   --check | check) exec "$program" "${options[@]}" --check "${json[@]}" "$ZOOCFG" ;;

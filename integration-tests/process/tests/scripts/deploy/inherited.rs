@@ -90,6 +90,11 @@ fn restore_names_the_missing_parts_of_a_layout_and_then_has_all_of_it() {
     });
     assert!(!pis.try_on(0, "runuser -u anna -- sudo -n systemctl restart kafka").status.success());
 
+    for (flags, warns) in [("", false), ("-Djute.maxbuffer=2000000", true)] {
+        let restart = format!("SERVER_JVMFLAGS={flags} /home/anna/bin/zkServer.sh restart 2>&1");
+        assert_eq!(pis.on(0, &restart).contains("systemctl edit zookeeper"), warns, "{flags}");
+    }
+
     pis.on(0, "runuser -u anna -- /home/anna/bin/zkServer.sh stop zoo.cfg");
     assert!(!pis.try_on(0, "systemctl is-active zookeeper").status.success());
 

@@ -410,7 +410,9 @@ impl View<'_> {
         }
 
         // Of equal logs, the first one in the assignment that runs is elected. Each broker elects only itself.
-        let best = self.most_complete(&next.reports);
+        let mut best = self.most_complete(&next.reports);
+        // Older copies come last, because a restored log may lack records before its end.
+        best.sort_by_key(|id| reported_condition(&next.reports, *id) == Some(Condition::Older));
         let runs = |id: &&BrokerId| **id == self.id || self.brokers.registered.contains(id);
         let is_end_known = self.own_report(next.reports.of(self.id)).is_some();
         match best.iter().find(runs) {

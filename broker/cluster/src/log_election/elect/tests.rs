@@ -181,6 +181,16 @@ fn moving_replica_counts_for_the_majority_only_if_it_was_in_sync() {
 }
 
 #[test]
+fn restored_log_yields_to_an_original_with_the_same_end() {
+    let logs = [log(Older, 4, 500), log(Unsynced, 4, 500)];
+    for order in [[1, 2], [2, 1]] {
+        let mut partition = Partition::new(&[1, 2], &[1, 2]);
+        let leaders = order.map(|id| partition.start(id, logs[id as usize - 1]));
+        assert_eq!(leaders, [-1, 2], "{order:?}");
+    }
+}
+
+#[test]
 fn whole_member_leads_without_waiting() {
     let mut partition = Partition::new(&[1, 2, 3], &[1, 2, 3]);
     assert_eq!(partition.start(1, log(Unsynced, 4, 50)), -1);

@@ -255,7 +255,9 @@ mod tests {
                 return Outcome::OutOfSequence(String::new());
             }
 
-            self.recent.retain(|_| !is_new);
+            if is_new {
+                self.recent.clear();
+            }
             self.recent.push((first, numbers.len()));
             self.epoch = batch.header.producer_epoch;
             self.next = sequence_after(first, numbers.len());
@@ -276,8 +278,12 @@ mod tests {
             let retries = [0, 1, u32::MAX][roll(3) as usize];
             let options =
                 ProducerOptions { retries, batch_size: 24 << roll(3), ..Default::default() };
-            let (mut queue, mut log, mut now) = (Queue::default(), Log::default(), Instant::now());
-            let (mut outcomes, mut acked, mut pushed) = (VecDeque::new(), Vec::new(), 0);
+            let mut queue = Queue::default();
+            let mut log = Log::default();
+            let mut now = Instant::now();
+            let mut outcomes = VecDeque::new();
+            let mut acked = Vec::new();
+            let mut pushed = 0;
 
             while pushed < 100 || queue.memory > 0 {
                 now += Duration::from_secs(1);

@@ -266,11 +266,16 @@ impl Producer {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
+        self.sticky = (self.random % self.partition_count.max(1) as u64) as usize;
+        self.sticky_bytes = 0;
+        if self.has_leader(self.sticky) {
+            return;
+        }
+
         let live: Vec<usize> =
             (0..self.partition_count).filter(|at| self.has_leader(*at)).collect();
-        let pick = self.random % live.len().max(1) as u64;
+        let pick = (self.random >> 32) % live.len().max(1) as u64;
         self.sticky = live.get(pick as usize).copied().unwrap_or(0);
-        self.sticky_bytes = 0;
     }
 
     fn report(&mut self, at: usize, (records, result): Settled) {

@@ -1,4 +1,4 @@
-# Runs the README's tests for each change. For a tag such as v1.4.0 it then builds the release, and attaches its files.
+# Runs the README's tests for each change. For a tag such as v1.5.0 it then builds the release, and attaches its files.
 name: CI
 
 on:

@@ -29,8 +29,13 @@ cd "$root"
 
 if [ "$*" = tools ]; then
   need_rust
-  # Tools mostly wait for servers, and this profile optimizes their work on records. The crate zk-server has ZooKeeper's tools.
-  build_programs quickstart -p zk-server -p kafka-tools
+  # Tools mostly wait for servers, and this profile optimizes their work on records.
+  profile=quickstart
+  # The scripts prefer the programs in target/release, so those must not stay outdated.
+  if [ -x target/release/kafka-tools ] || [ -x target/release/zk-server ]; then profile=release; fi
+
+  # The crate zk-server has ZooKeeper's tools.
+  build_programs "${PACKAGE_PROFILE:-$profile}" -p zk-server -p kafka-tools
   echo "The tools in $root/scripts are ready."
   exit 0
 fi

@@ -163,7 +163,7 @@ find_local_tools() {
   ! use_tools_in "$root/scripts" "$root/scripts" || return 0
 
   heading "Building the backup tools for this computer (the first time takes some minutes)"
-  "$root/scripts/package.sh" tools || fail "the build failed. No machine was changed"
+  PACKAGE_PROFILE=quickstart "$root/scripts/package.sh" tools || fail "the build failed. No machine was changed"
 
   # In the checkout, the scripts would prefer an outdated build in target/release.
   mkdir -p "$work/tools/bin"

@@ -338,3 +338,22 @@ fn killed_compiler_gets_one_sentence() {
         assert!(finished.stderr.contains(remedy), "{finished:?}");
     }
 }
+
+#[test]
+fn tools_are_built_where_the_scripts_look_first() {
+    let machine = Machine::new(&[("cc", ""), ("cargo", "echo $*"), ("rustc", "echo rustc 1.99.0")]);
+    let scripts = repo_root().join("scripts");
+    fs::copy(scripts.join("package.sh"), machine.file("checkout/scripts/package.sh")).unwrap();
+    symlink(scripts.join("package"), machine.file("checkout/scripts/package")).unwrap();
+
+    let assert_builds = |profile: &str| {
+        let mut command = machine.command("package.sh", &[]);
+        command.arg("tools");
+        let finished = run(command, b"");
+        assert!(finished.stdout.contains(&format!("--profile {profile} ")), "{finished:?}");
+    };
+    assert_builds("quickstart");
+
+    machine.program("checkout/target/release/kafka-tools", "");
+    assert_builds("release");
+}

@@ -8,7 +8,7 @@
 #
 #   --rounds N       rounds of each load (5); the pages need at least 5
 #   --seconds S      seconds of a round (1)
-#   --baseline DIR   measures another build of ours too
+#   --baseline DIR   measures the programs in DIR too, except in ensembles; needs 5 GB more on the disk
 #   --dir FOLDER     a folder on the disk to be measured (the system's folder for temporary files)
 #
 # With one of these options the pages stay as they are:

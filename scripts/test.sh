@@ -97,8 +97,9 @@ stage_python() (
 
 # Clippy is the compiler with further lints. It compiles the workspace's crates here, so that no second pass checks them.
 # The build is always one of the whole workspace: with fewer packages, dependencies have other features and are built again.
+# GNU's linker would take a seventh of the time. gcc finds mold by COMPILER_PATH, and does without it where it is missing.
 stage_build() {
-  RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) \
+  COMPILER_PATH=${COMPILER_PATH:-/usr/libexec/mold} RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) \
     run_cargo build --color never --config term.quiet=false --workspace --all-targets --locked --message-format=json-render-diagnostics \
     2>&1 > "$logs/build.json" | tee "$logs/build.log"
 }
@@ -136,6 +137,11 @@ need_clippy() {
   else
     packages+=("$(rust_package clippy)")
   fi
+}
+
+need_for_build() {
+  need_clippy
+  need_program mold mold
 }
 
 # Every Debian has these, except the smallest images.
@@ -200,7 +206,7 @@ prerequisites() {
       python:*) need_venv ;;
       shell:*) need_program shellcheck shellcheck ;;
       fuzz:*) need_program c++ g++ ;;
-      build:*) need_clippy ;;
+      build:*) need_for_build ;;
       clients:*) need_for_clients ;;
       integration:basic) need_standard_tools ;;
       integration:*) need_for_integration ;;

@@ -99,7 +99,7 @@ stage_python() (
 # The build is always one of the whole workspace: with fewer packages, dependencies have other features and are built again.
 # GNU's linker would take a seventh of the time. gcc finds mold by COMPILER_PATH, and does without it where it is missing.
 stage_build() {
-  COMPILER_PATH=${COMPILER_PATH:-/usr/libexec/mold} RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) \
+  COMPILER_PATH=/usr/libexec/mold RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) \
     run_cargo build --color never --config term.quiet=false --workspace --all-targets --locked --message-format=json-render-diagnostics \
     2>&1 > "$logs/build.json" | tee "$logs/build.log"
 }

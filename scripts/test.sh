@@ -97,9 +97,9 @@ stage_python() (
 
 # Clippy is the compiler with further lints. It compiles the workspace's crates here, so that no second pass checks them.
 # The build is always one of the whole workspace: with fewer packages, dependencies have other features and are built again.
-# GNU's linker would take a seventh of the time. gcc finds mold by COMPILER_PATH, and does without it where it is missing.
+# GNU's linker would take a seventh of the time. gcc finds mold as ld on the PATH, and does without it where it is missing.
 stage_build() {
-  COMPILER_PATH=/usr/libexec/mold RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) \
+  PATH=/usr/libexec/mold:$PATH RUSTC_WORKSPACE_WRAPPER=$(command -v clippy-driver) \
     run_cargo build --color never --config term.quiet=false --workspace --all-targets --locked --message-format=json-render-diagnostics \
     2>&1 > "$logs/build.json" | tee "$logs/build.log"
 }

@@ -184,6 +184,7 @@ count_jobs() {
   # The largest compiler needs nearly this much.
   case " $* " in
     *' --profile packaged '*) job_kb=3400000 ;;
+    *' --profile release '*' --target '*) job_kb=2500000 ;;
     *' --release '* | *' --profile release '* | *' --profile quickstart '* | *' --profile dev '*) job_kb=1700000 ;;
     *) job_kb=2500000 ;;
   esac

@@ -290,8 +290,10 @@ async fn partitions_are_shared_out_among_fetchers() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (_dir, _replicas) = follow(&listener, 4, "num.replica.fetchers=2").await;
     let mut all = Vec::new();
-    for _ in 0..2 {
-        let fetch = Link::accept(&listener).await.fetch().await;
+    // Both stay open, because a fetcher that loses its connection makes a new one.
+    let mut links = [Link::accept(&listener).await, Link::accept(&listener).await];
+    for link in &mut links {
+        let fetch = link.fetch().await;
         let partitions = asked(&fetch);
         assert_eq!(partitions.len(), 2);
         all.extend(partitions.into_iter().map(|(partition, ..)| partition));

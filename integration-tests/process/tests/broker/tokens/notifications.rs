@@ -51,7 +51,8 @@ impl Lab {
 
     /// Returns the path of the new notification.
     fn notify(&self, right: &Right, acl: &str) -> String {
-        let output = self.zkcli(&["create", "-s", right.sequence, &right.notification, acl]);
+        // The id of a token may begin with a hyphen.
+        let output = self.zkcli(&["create", "-s", "--", right.sequence, &right.notification, acl]);
         output.lines().find_map(|line| line.strip_prefix("Created ")).unwrap().to_owned()
     }
 

@@ -51,7 +51,7 @@ impl Leader {
         self.learners.set_identity(link, &who, now, out);
         match self.phase {
             Phase::Discovering => self.record_accepted_epoch(server, accepted_epoch, now, out),
-            _ => self.learners.send_leader_info(link, self.epoch, now, out),
+            _ => self.announce_epoch(now, out),
         }
         Ok(())
     }
@@ -114,15 +114,24 @@ impl Leader {
             self.phase = Phase::Accepting;
             self.deadline_us = None;
             self.write_epoch(EpochFile::Accepted, now, out);
-            let known: Vec<LinkId> = self
-                .learners
-                .iter()
-                .filter(|(_, learner)| learner.stage == Stage::Known)
-                .map(|(&link, _)| link)
-                .collect();
-            for link in known {
-                self.learners.send_leader_info(link, self.epoch, now, out);
-            }
+            self.announce_epoch(now, out);
+        }
+    }
+
+    /// Sends the new epoch to the learners that wait for it. An observer gets it only once a quorum has accepted it. Until then
+    /// the next leader may choose an earlier epoch, and the observer could not follow that leader.
+    fn announce_epoch(&mut self, now: Now, out: &mut Vec<Effect>) {
+        let is_accepted = !matches!(self.phase, Phase::Accepting | Phase::Electing);
+        let is_due = |server| is_accepted || !self.views.active.is_observer(server);
+        let due: Vec<LinkId> = self
+            .learners
+            .iter()
+            .filter(|(_, learner)| learner.stage == Stage::Known)
+            .filter(|(_, learner)| learner.server.is_some_and(is_due))
+            .map(|(&link, _)| link)
+            .collect();
+        for link in due {
+            self.learners.send_leader_info(link, self.epoch, now, out);
         }
     }
 
@@ -214,6 +223,7 @@ impl Leader {
 
         self.phase = Phase::Establishing;
         self.set_deadline(now);
+        self.announce_epoch(now, out);
         if self.restore.is_some() {
             return self.request_install(out);
         }

@@ -132,6 +132,30 @@ fn a_leader_makes_room_for_a_server_that_has_accepted_a_later_epoch() {
 }
 
 #[test]
+fn observer_follows_after_an_epoch_that_no_quorum_has_accepted() {
+    let mut world = World::new(view(3, 1));
+    world.give(1, 4, &[]);
+    world.lead(1);
+    world.follow(4, 1);
+    world.follow(2, 1);
+    // Server 2 loses power before it has accepted epoch 5.
+    while world.links().into_iter().any(|link| world.deliver(link, true)) {}
+    world.crash(2, 0);
+    world.settle();
+    assert_eq!(world.node(1).disk.accepted, 5);
+    world.crash(1, 0);
+    world.crash(4, 0);
+
+    world.lead(3);
+    world.follow(2, 3);
+    world.settle();
+    world.follow(4, 3);
+    world.settle();
+
+    assert!(world.node(4).serving, "{:?}", world.node(4).abandoned);
+}
+
+#[test]
 fn each_phase_ends_in_time() {
     let mut world = World::new(view(3, 0));
     world.lead(1);

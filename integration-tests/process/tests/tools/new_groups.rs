@@ -303,7 +303,8 @@ fn broker_without_the_protocols_stops_new_groups_and_is_reported() {
         lines.any(|line| line.contains("Broker 1 does not serve") && line.contains("running"))
     };
     wait_until("the log line", || names_both(&serving.log()));
-    wait_until("the doctor's finding", || names_both(&tool(&on, "kafka-doctor").stdout));
+    let doctor = format!("kafka-doctor --config {}", dir.path().join("on").display());
+    wait_until("the doctor's finding", || names_both(&tool(&on, &doctor).stdout));
     wait_until("the page's finding", || {
         let status = http_get(page.addr(), "/status.json", &[]).json();
         names_both(&status["findings"].to_string())

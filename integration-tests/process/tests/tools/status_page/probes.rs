@@ -83,11 +83,14 @@ fn page_and_doctor_both_report_a_broker_that_hangs() {
     second.process.signal(Signal::SIGSTOP);
 
     wait_finding(first.page(), "broker-silent", |one| one["about"] == "2");
+    // Without `--config`, the doctor would also open sessions with the servers of other tests.
+    let folder = dir.path().join("broker1");
     for (line, finding) in [
         ("kafka-doctor", "Broker 2 (127.0.0.1) is registered, but does not answer"),
         ("kafka-doctor --restart 1", "stopping broker 1 now stops acks=all on orders-0"),
     ] {
-        wait_until(finding, || run(first.tool(line), b"").stdout.contains(finding));
+        let line = format!("{line} --config {}", folder.display());
+        wait_until(finding, || run(first.tool(&line), b"").stdout.contains(finding));
     }
     second.process.signal(Signal::SIGCONT);
 }

@@ -31,11 +31,13 @@ const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.author
 /// An installation as the package has it, with a `zoo.cfg` that no server uses.
 struct Site {
     dir: TempDir,
+    unused: Port,
 }
 
 impl Site {
     fn install() -> Self {
-        let site = Self { dir: tempfile::tempdir_in(target_dir()).unwrap() };
+        let site =
+            Self { dir: tempfile::tempdir_in(target_dir()).unwrap(), unused: Port::reserve() };
         // Links take no time, while install.sh copies and strips each program.
         for (service, libs) in [("kafka", "libs"), ("zookeeper", "lib")] {
             let home = site.path(service);
@@ -54,7 +56,7 @@ impl Site {
             run(copy, b"").success();
         }
 
-        let unused = Port::reserve().number();
+        let unused = site.unused.number();
         let text = format!("dataDir={}\nclientPort={unused}\n", site.path("znodes").display());
         fs::write(site.path("zookeeper/conf/zoo.cfg"), text).unwrap();
         site

@@ -245,7 +245,8 @@ fn taken_apart(line: &str) -> Option<(&str, u32, &str)> {
 /// apart.
 #[test]
 fn in_the_foreground_the_console_has_the_log() {
-    let admin = Port::reserve().number();
+    let reserved = Port::reserve();
+    let admin = reserved.number();
     let at = Installed::new(&format!("admin.enableServer=true\nadmin.serverPort={admin}"));
     let mut command = at.command("zkServer.sh start-foreground");
     // No user can create this folder, not even root.

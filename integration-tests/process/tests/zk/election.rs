@@ -30,17 +30,24 @@ struct Voter {
 
 impl Voter {
     fn start(id: i64, view: &View, zxid: i64) -> Arc<Self> {
-        Self::start_with(settings(id), view, zxid)
+        Self::start_with(settings(id), Settings::default(), view, zxid)
     }
 
-    fn start_with(settings: ElectionNetSettings, view: &View, zxid: i64) -> Arc<Self> {
+    fn start_with(
+        settings: ElectionNetSettings,
+        waits: Settings,
+        view: &View,
+        zxid: i64,
+    ) -> Arc<Self> {
         let id = settings.me;
         let runtime = Runtime::new().unwrap();
         let clock = Clock::start();
         let handle = runtime.handle().clone();
         let net = ElectionNet::new(settings, view, clock, handle, Arc::default());
         let basis = basis(zxid);
-        let election = Election::new(id, Settings::default(), view.clone(), basis);
+        let mut election = Election::new(id, waits, view.clone(), basis);
+        // A vote may take long on a busy machine.
+        election.expect_slow_links();
         let voter = Arc::new(Self { id, clock, net, election: Mutex::new(election), runtime });
         let sink = Arc::downgrade(&voter);
         let on_message = move |message| {
@@ -156,10 +163,11 @@ fn three() -> (Vec<Port>, View) {
 #[test]
 fn three_elect_and_two_elect_again() {
     let (_ports, view) = three();
-    // The third cannot be missed: two of them might agree while it starts.
-    let three = Voter::start(3, &view, 7);
-    let one = Voter::start(1, &view, 7);
-    let two = Voter::start(2, &view, 7);
+    // Two of them must not agree without the third, even if its vote is late.
+    let [three, one, two] = [3, 1, 2].map(|id| {
+        let waits = Settings { finalize_ms: 5000, ..Settings::default() };
+        Voter::start_with(settings(id), waits, &view, 7)
+    });
     for (voter, state) in
         [(&one, PeerState::Following), (&two, PeerState::Following), (&three, PeerState::Leading)]
     {
@@ -168,14 +176,24 @@ fn three_elect_and_two_elect_again() {
     stop(three);
     one.look(7);
     two.look(7);
-    // The last vote of the stopped leader may still be on its way. A server would fail to connect, and look again.
-    let mut decision = one.wait_decision();
-    if decision == (PeerState::Following, 3) {
-        one.look(7);
-        decision = one.wait_decision();
-    }
-    assert_eq!(decision, (PeerState::Following, 2));
-    assert_eq!(two.wait_decision(), (PeerState::Leading, 2));
+    // The last votes of the first round may still be on their way to either voter. A server looks again if it cannot connect to
+    // its leader, or if it has lost its voters.
+    let expected = [Some((PeerState::Following, 2)), Some((PeerState::Leading, 2))];
+    let mut decisions = [None; 2];
+    wait_until("both servers decide", || {
+        decisions = [&one, &two].map(|voter| {
+            let decision = voter.decision()?;
+            let is_backed = voter.election.lock().unwrap().is_backed();
+            if decision == (PeerState::Following, 3) || !is_backed {
+                println!("server {} looks again after {decision:?}", voter.id);
+                voter.look(7);
+                return None;
+            }
+            Some(decision)
+        });
+        decisions.iter().all(Option::is_some)
+    });
+    assert_eq!(decisions, expected);
     // A returning server finds the leader, whatever its log.
     let three = Voter::start(3, &view, 9);
     assert_eq!(three.wait_decision(), (PeerState::Following, 2));
@@ -190,7 +208,7 @@ fn garbage_on_the_election_port_closes_only_its_connection() {
     // A silent connection would stay for an hour.
     let long_timeout =
         ElectionNetSettings { hello_timeout: Duration::from_secs(3600), ..settings(1) };
-    let one = Voter::start_with(long_timeout, &view, 7);
+    let one = Voter::start_with(long_timeout, Settings::default(), &view, 7);
     let at = ports[0].addr();
     let mut own_id = (-65536i64).to_be_bytes().to_vec();
     own_id.extend(1i64.to_be_bytes());

@@ -178,13 +178,17 @@ memory_kb() {
   echo "$kb"
 }
 
+# For ARM, LLVM keeps the machine code of a whole crate in memory, to look for repeated instructions. That takes up to 0.8 GB more.
+no_outliner=-Cllvm-args=-enable-machine-outliner=never
+export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUSTFLAGS=${CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUSTFLAGS-$no_outliner}
+export CARGO_TARGET_ARMV7_UNKNOWN_LINUX_GNUEABIHF_RUSTFLAGS=${CARGO_TARGET_ARMV7_UNKNOWN_LINUX_GNUEABIHF_RUSTFLAGS-$no_outliner}
+
 # Prints the number of compilers that fit into the memory at once, for a command of cargo with these arguments.
 count_jobs() {
   local job_kb jobs cores
   # The largest compiler needs nearly this much.
   case " $* " in
     *' --profile packaged '*) job_kb=3400000 ;;
-    *' --profile release '*' --target '*) job_kb=2500000 ;;
     *' --release '* | *' --profile release '* | *' --profile quickstart '* | *' --profile dev '*) job_kb=1700000 ;;
     *) job_kb=2500000 ;;
   esac

@@ -180,12 +180,14 @@ fn three_elect_and_two_elect_again() {
     // its leader, or if it has lost its voters.
     let expected = [Some((PeerState::Following, 2)), Some((PeerState::Leading, 2))];
     let mut decisions = [None; 2];
+    let mut given_up = Vec::new();
     wait_until("both servers decide", || {
         decisions = [&one, &two].map(|voter| {
             let decision = voter.decision()?;
             let is_backed = voter.election.lock().unwrap().is_backed();
             if decision == (PeerState::Following, 3) || !is_backed {
-                println!("server {} looks again after {decision:?}", voter.id);
+                given_up.push((voter.id, decision));
+                assert!(given_up.len() <= 8, "the election does not settle: {given_up:?}");
                 voter.look(7);
                 return None;
             }

@@ -17,7 +17,7 @@ use crate::zab::silence::Silence;
 pub(in crate::zab) enum Stage {
     /// FOLLOWERINFO or OBSERVERINFO is next.
     Connected,
-    /// The epoch is not decided. An observer also waits until a quorum has accepted it.
+    /// The epoch is not decided. A non-voter also waits until a quorum has accepted it.
     Known,
     /// LEADERINFO is sent, ACKEPOCH is next.
     Informed,

@@ -118,11 +118,11 @@ impl Leader {
         }
     }
 
-    /// Sends the new epoch to the learners that wait for it. An observer gets it only once a quorum has accepted it. Until then
-    /// the next leader may choose an earlier epoch, and the observer could not follow that leader.
+    /// Sends the new epoch to the learners that wait for it. A non-voter gets it only once a quorum has accepted it. Until then
+    /// the next leader may choose an earlier epoch, and that server could not follow that leader.
     fn announce_epoch(&mut self, now: Now, out: &mut Vec<Effect>) {
         let is_accepted = !matches!(self.phase, Phase::Accepting | Phase::Electing);
-        let is_due = |server| is_accepted || !self.views.active.is_observer(server);
+        let is_due = |server| is_accepted || self.views.active.is_voter(server);
         let due: Vec<LinkId> = self
             .learners
             .iter()

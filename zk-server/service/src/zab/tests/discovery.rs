@@ -282,6 +282,8 @@ fn servers_of_no_configuration_use_up_neither_epochs_nor_places() {
         _ => None,
     });
     assert_eq!(epoch, Some(5), "that of the members");
+    let informed = out.iter().filter(|effect| matches!(effect, Effect::Send { .. }));
+    assert_eq!(informed.count(), 1, "only the voter gets an epoch that no quorum has accepted");
 }
 
 #[test]

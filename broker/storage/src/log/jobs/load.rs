@@ -448,7 +448,13 @@ impl Loader {
         if mutants::is_active(Mutant::OverlookLostStart) {
             return;
         }
-        let first_epoch = first_epoch.map(|entry| entry.start_offset);
+
+        let mut first_epoch = first_epoch.map(|entry| entry.start_offset);
+        // A follower and a recovery see only the batches that compaction has left. Their first epoch shows a loss, but the log
+        // may have begun earlier.
+        if self.state.config.compact && first_epoch.is_some_and(|offset| offset < first_base) {
+            first_epoch = Some(0);
+        }
         let Some(offsets) = self.state.start.find_lost(first_base, first_epoch) else {
             return;
         };

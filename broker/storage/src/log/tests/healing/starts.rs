@@ -1,5 +1,6 @@
 //! The start of a log: segments that are lost there, and starts that a follower gets from its leader.
 
+use super::copies::compacted_pair;
 use super::*;
 
 #[test]
@@ -31,6 +32,23 @@ fn damaged_leader_epochs_do_not_hide_a_lost_start() {
     replica.restart(|_| {});
 
     replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.rows(), peer.rows());
+}
+
+#[test]
+fn compacted_log_keeps_its_start_if_its_first_epoch_begins_later() {
+    let mut history = History::default();
+    history.add_keys(0..60);
+    let [mut replica, mut peer] = compacted_pair(&history);
+    let epochs = replica.log.dir().join("leader-epoch-checkpoint");
+    replica.restart(|replica| {
+        replica.remove_segment(0);
+        std::fs::write(&epochs, "0\n1\n0 2\n").unwrap();
+    });
+    assert_eq!(replica.log.shared_start(), 0);
+
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.log.log_start(), 0);
     assert_eq!(replica.rows(), peer.rows());
 }
 

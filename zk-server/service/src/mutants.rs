@@ -48,6 +48,8 @@ pub enum Mutant {
     ConfigAfterLog,
     /// a configuration that is activated takes the file of a newer, proposed one away
     ForgetProposedConfig,
+    /// a server whose list has no version adopts a configuration that its own history has replaced
+    AdoptReplacedConfig,
     /// a learner is brought up to date and never serves
     NeverUpToDate,
     /// a loaded snapshot gives every client all permissions (3306)

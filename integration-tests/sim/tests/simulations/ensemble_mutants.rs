@@ -175,6 +175,11 @@ fn a_proposed_configuration_that_loses_its_file_to_an_older_one() {
 }
 
 #[test]
+fn a_removed_server_that_adopts_the_configuration_from_before_its_removal() {
+    is_found(Mutant::AdoptReplacedConfig, "Agreement", |seed| Plan::random(1_798_950_377 + seed));
+}
+
+#[test]
 fn learners_that_are_never_sent_uptodate() {
     is_found(Mutant::NeverUpToDate, "Heals", Plan::calm);
 }

@@ -122,6 +122,13 @@ impl Peer {
         let mut election = Election::new(settings.id, settings.election, active.clone(), basis);
         election.set_views(active.clone(), seen.clone());
         election.set_in_doubt(doubted.is_some());
+
+        let history = doubted.as_deref().unwrap_or(&database);
+        let logged = history.config().and_then(|text| View::parse("the data", text, true).ok());
+        if let Some(view) = logged {
+            election.set_logged_version(view.version());
+        }
+
         if settings.zab.failure_detection_ms == 0 {
             election.expect_slow_links();
         }

@@ -122,13 +122,17 @@ impl Database {
         self.tree.link_node(parent, CONFIG, Some(b""), acl, stat);
     }
 
+    /// Returns the text of `/zookeeper/config`.
+    pub fn config(&self) -> Option<&[u8]> {
+        self.tree.find(CONFIG).and_then(|id| self.tree.node(id).data())
+    }
+
     /// Sets the text of the configuration in force in `/zookeeper/config` (Java:
     /// `initConfigInZKDatabase`), where no transaction of this server's log did.
     pub fn set_config(&mut self, text: &[u8], version: Zxid, wall_ms: i64) {
         let at = TxnStamp { session: SessionId::NONE, zxid: version.0, time: wall_ms };
         self.add_config_node();
-        let there = self.tree.find(CONFIG).map(|id| self.tree.node(id).data());
-        if there == Some(Some(text)) {
+        if self.config() == Some(text) {
             return;
         }
         // The node is there, unless this is no tree of ZooKeeper's.

@@ -36,6 +36,8 @@ pub struct Election {
     oracle: Option<bool>,
     /// proposed and not active yet; its voters count too
     next: Option<View>,
+    /// version of the last configuration in the history with which this server has started
+    logged_version: Zxid,
     /// Java: `logicalclock`
     round: i64,
     /// what this server votes for, or has decided
@@ -83,6 +85,7 @@ impl Election {
             view,
             oracle: None,
             next: None,
+            logged_version: Zxid(0),
             round: 0,
             vote: Vote { leader: me, zxid: basis.zxid, round: 0, peer_epoch: basis.epoch },
             state: PeerState::Looking,
@@ -116,6 +119,11 @@ impl Election {
     pub fn set_views(&mut self, view: View, next: Option<View>) {
         self.view = view;
         self.next = next;
+    }
+
+    /// Sets the version of the last configuration in this server's history. It counts while the active one has no version.
+    pub fn set_logged_version(&mut self, version: Zxid) {
+        self.logged_version = version;
     }
 
     /// Whether this server may lead without the other one of two.

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use proto::quorum::Notification;
 
 use super::Election;
-use crate::ids::ServerId;
+use crate::ids::{ServerId, Zxid};
+use crate::mutants::{self, Mutant};
 use crate::quorum::View;
 
 impl Election {
@@ -58,6 +59,18 @@ impl Election {
         }
         let source = format!("notification of server {from}");
         let view = View::parse(&source, text, self.settings.multi_address).ok()?;
-        (view.version() > self.view.version()).then(|| view.with_hosts_of(&self.view))
+        let is_newer = view.version() > self.view.version() && !self.is_replaced(&view);
+        is_newer.then(|| view.with_hosts_of(&self.view))
+    }
+
+    /// Whether this server's history has replaced a configuration, although its list has no version that shows this.
+    ///
+    /// A removed server joins again with such a list. If it adopted the configuration of a member that has missed the removal,
+    /// the two would be a quorum of that configuration, next to the real one.
+    fn is_replaced(&self, view: &View) -> bool {
+        if mutants::is_active(Mutant::AdoptReplacedConfig) {
+            return false;
+        }
+        self.view.version() == Zxid(0) && view.version() < self.logged_version
     }
 }

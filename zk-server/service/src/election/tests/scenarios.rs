@@ -406,6 +406,30 @@ fn a_newer_configuration_in_a_notification_is_reported() {
 }
 
 #[test]
+fn list_without_a_version_gives_way_to_no_configuration_that_the_history_has_replaced() {
+    let is_adopted = |own: i64, offered: i64| {
+        let now = Now::default();
+        let basis = basis(1, 9);
+        let settings = Settings { reconfig: true, ..Settings::default() };
+        let list = voters(1..=4).with_version(Zxid(own));
+        let mut election = Election::new(ServerId(1), settings, list, basis);
+        election.set_logged_version(Zxid(7));
+
+        let mut out = Vec::new();
+        election.start_round(basis, now, &mut out);
+        let config = voters(1..=3).with_version(Zxid(offered)).text().clone();
+        let notification = Notification { config, ..election.own_notification() };
+        election.on_notification(ServerId(3), &notification, now, &mut out);
+        out.iter().any(|effect| matches!(effect, Effect::NewerView(_)))
+    };
+
+    assert!(!is_adopted(0, 6));
+    assert!(is_adopted(0, 7));
+    assert!(is_adopted(0, 8));
+    assert!(is_adopted(5, 6), "a logged configuration may never have been committed");
+}
+
+#[test]
 fn non_voters_are_answered_and_not_for_ever() {
     let mut table = Table::new(voters([1, 2]));
     table.start(1, 1, 1);

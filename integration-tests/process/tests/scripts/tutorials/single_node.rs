@@ -68,7 +68,11 @@ fn read_both_lines(lab: &Lab, line: &str) -> String {
     });
     consumer.signal(nix::sys::signal::Signal::SIGINT);
     consumer.wait();
-    consumer.log()
+
+    // A consumer says what it waits for if its end takes more than a second, as it may on a busy machine.
+    let log = consumer.log();
+    let is_hint = |line: &str| line.ends_with("Ctrl-C ends the tool at once.\n");
+    log.split_inclusive('\n').filter(|line| !is_hint(line)).collect()
 }
 
 #[test]

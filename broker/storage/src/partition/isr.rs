@@ -15,7 +15,7 @@ pub struct ReplicaLag {
     pub records: Option<i64>,
     /// since it had all there was
     pub behind_ms: i64,
-    /// since its last fetch
+    /// the longest time without a fetch since then
     pub silent_ms: i64,
     /// its last fetch reported a full disk
     pub is_full: bool,

@@ -87,6 +87,8 @@ struct Follower {
     fetched_ms: i64,
     /// the latest time of which is known that the follower had everything that was there then
     caught_up_ms: i64,
+    /// the longest wait for a fetch that has come, since `caught_up_ms` and while the follower was in the ISR
+    longest_gap_ms: i64,
     has_room: bool,
 }
 
@@ -100,7 +102,15 @@ impl Follower {
             leaders_end: UNKNOWN,
             fetched_ms: LONG_AGO_MS,
             caught_up_ms,
+            longest_gap_ms: 0,
             has_room: true,
+        }
+    }
+
+    fn record_caught_up(&mut self, at_ms: i64) {
+        if at_ms > self.caught_up_ms {
+            self.caught_up_ms = at_ms;
+            self.longest_gap_ms = 0;
         }
     }
 
@@ -109,7 +119,7 @@ impl Follower {
             replica: self.id,
             records: (self.log_end >= 0).then_some(log_end - self.log_end),
             behind_ms: now_ms - self.caught_up_ms,
-            silent_ms: now_ms - self.fetched_ms,
+            silent_ms: self.longest_gap_ms.max(now_ms - self.fetched_ms),
             is_full: !self.has_room,
         }
     }
@@ -194,6 +204,7 @@ impl Leader {
                 follower.leaders_end = log_end;
                 follower.fetched_ms = since;
                 follower.caught_up_ms = since;
+                follower.longest_gap_ms = 0;
             }
         }
 
@@ -271,7 +282,13 @@ impl Leader {
             LONG_AGO_MS
         };
 
-        follower.caught_up_ms = follower.caught_up_ms.max(caught_up_ms);
+        follower.record_caught_up(caught_up_ms);
+
+        // A follower that returns just before the check of its lag is behind because it was away, not because it is slow.
+        let gap_ms = now_ms - follower.fetched_ms.max(follower.caught_up_ms);
+        let is_in_isr = self.isr.committed().contains(&at.replica);
+        follower.longest_gap_ms = if is_in_isr { follower.longest_gap_ms.max(gap_ms) } else { 0 };
+
         follower.broker_epoch = at.broker_epoch;
         follower.log_end = at.offset;
         follower.log_start = at.log_start;
@@ -296,7 +313,7 @@ impl Leader {
         let is_there = |f: &&mut Follower| f.id == replica && f.log_end == offset;
         if let Some(follower) = self.followers.iter_mut().find(is_there) {
             follower.fetched_ms = follower.fetched_ms.max(fetched_ms);
-            follower.caught_up_ms = follower.caught_up_ms.max(fetched_ms);
+            follower.record_caught_up(fetched_ms);
         }
     }
 

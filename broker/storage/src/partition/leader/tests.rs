@@ -125,7 +125,7 @@ fn lagging_follower_leaves_isr() {
         replica: BrokerId(3),
         records: Some(8),
         behind_ms: 210,
-        silent_ms: 100,
+        silent_ms: 110,
         is_full: false,
     };
     assert_eq!(
@@ -142,6 +142,38 @@ fn lagging_follower_leaves_isr() {
     let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
     leader.record_fetch(&position(2, 5), 5, 1).unwrap();
     assert_eq!(leader.propose_shrink(5, &at(9999)), None);
+}
+
+/// Returns the lag and the silence of follower 2 at 150 ms. Each fetch has its time, its offset and the leader's end.
+fn lag_after(fetches: &[(i64, i64, i64)]) -> (i64, i64) {
+    let mut leader = Leader::new(&assigned(1, &[1, 2]), 0, 0);
+    for (now_ms, offset, log_end) in fetches {
+        leader.record_fetch(&position(2, *offset), *log_end, *now_ms).unwrap();
+    }
+
+    let change = leader.propose_shrink(99, &at(150)).unwrap().change;
+    let ChangeKind::Leave(lags) = change else {
+        panic!("{change:?}");
+    };
+    (lags[0].behind_ms, lags[0].silent_ms)
+}
+
+#[test]
+fn follower_that_has_just_returned_is_behind_because_of_its_silence() {
+    assert_eq!(lag_after(&[(10, 5, 5), (145, 5, 90)]), (140, 135));
+    assert_eq!(lag_after(&[(10, 5, 5), (145, 5, 90), (148, 20, 95)]), (140, 135));
+    assert_eq!(
+        lag_after(&[(145, 0, 90)]),
+        (150, 145),
+        "it has not fetched from this leader before"
+    );
+}
+
+#[test]
+fn silence_ends_when_the_follower_catches_up() {
+    let mut fetches = vec![(30, 0, 5), (40, 5, 5)];
+    fetches.extend((5..15).map(|step| (step * 10, step, step * 6)));
+    assert_eq!(lag_after(&fetches), (110, 10));
 }
 
 #[test]

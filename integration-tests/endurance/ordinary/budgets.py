@@ -43,6 +43,8 @@ ELECTION = make_budget(SYNC_LIMIT_S + ELECTION_S, COMMIT_S)
 # A broker that has stopped without ZooKeeper awaits its former session. So does a member that has lost its coordinator.
 START = make_budget(ELECTION_S + SESSION_S, MEMBER_SESSION_S + COMMIT_S)
 SILENCE = make_budget(SYNC_LIMIT_S + SESSION_S + REQUEST_S, MEMBER_SESSION_S + COMMIT_S)
+# A client's idle connections are dead too. It may learn of a new leader after one timeout, and then await a second one there.
+NEW_ADDRESSES = make_budget(SYNC_LIMIT_S + SESSION_S + 2 * REQUEST_S, MEMBER_SESSION_S + COMMIT_S)
 ROOM = make_budget(ROOM_S + SHUTDOWN_RETRY_S, COMMIT_S)
 
 

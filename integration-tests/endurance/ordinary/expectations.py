@@ -164,7 +164,7 @@ def expect(event: str, plan: Plan) -> Expectation:
         "election": Expectation(budgets.ELECTION, NEW_ELECTION, ZOOKEEPER_AWAY),
         "topic_returns": Expectation(stop, may=machine_away | Warnings(["deletion of topic orders waits for broker <away>"])),
         "late_name": Expectation(stop, NO_NAME_OF_VOTER if is_lone_node and not plan.listens_by_name else NO_NAME, machine_away | NO_NAME),
-        "new_addresses": Expectation(budgets.SILENCE, may=SILENCE),
+        "new_addresses": Expectation(budgets.NEW_ADDRESSES, may=SILENCE),
         "no_threads": Expectation(budgets.UNNOTICED, may=Warnings(["cannot start a thread", "as none can be started"])),
         "pause": Expectation(budgets.SILENCE, Warnings(["stood still for"]), SILENCE),
         "mistyped_name": Expectation(stop, Warnings(["mistyped is not an address of this machine"]), broker_away),

@@ -108,6 +108,8 @@ STOP_WITHOUT_ZOOKEEPER = Warnings(["leaderships stay where they are", "is taken 
 SESSION_LOST = Warnings(["ZooKeeper session .* has expired", r"\] resigned: ", "broker <away>,? has died", "broker <away> does not answer"])
 ALL_AWAY = ZOOKEEPER_AWAY | BROKER_AWAY | BELOW_MINIMUM | NO_LEADER
 SILENCE = ALL_AWAY | SESSION_LOST | Warnings(["This broker was replaced while it was paused or cut off"], {"broker-silent", "port"})
+# A server whose only voter changes to a better candidate awaits followers for initLimit, as Apache's does.
+DESERTED_LEADER = Warnings([r"No leader for \d+ s, clients wait, although 3 of 3 servers heard"])
 NO_NAME = Warnings(["pi<away> (has no address|is not an address of this machine)"])
 # A lone node that listens on all addresses needs its name only to reach its own voter.
 NO_NAME_OF_VOTER = Warnings(["no quorum answers at pi<away>.* failed to lookup address.* check their names"])
@@ -164,7 +166,7 @@ def expect(event: str, plan: Plan) -> Expectation:
         "election": Expectation(budgets.ELECTION, NEW_ELECTION, ZOOKEEPER_AWAY),
         "topic_returns": Expectation(stop, may=machine_away | Warnings(["deletion of topic orders waits for broker <away>"])),
         "late_name": Expectation(stop, NO_NAME_OF_VOTER if is_lone_node and not plan.listens_by_name else NO_NAME, machine_away | NO_NAME),
-        "new_addresses": Expectation(budgets.NEW_ADDRESSES, may=SILENCE),
+        "new_addresses": Expectation(budgets.NEW_ADDRESSES, may=SILENCE | DESERTED_LEADER),
         "no_threads": Expectation(budgets.UNNOTICED, may=Warnings(["cannot start a thread", "as none can be started"])),
         "pause": Expectation(budgets.SILENCE, Warnings(["stood still for"]), SILENCE),
         "mistyped_name": Expectation(stop, Warnings(["mistyped is not an address of this machine"]), broker_away),

@@ -69,6 +69,13 @@ impl Mounts {
         deepest.map(|(_, storage)| *storage)
     }
 
+    /// Returns the nearest volume of the user that is mounted at this path or above it, even if another mount hides it there.
+    pub fn nearest_volume(&self, path: impl AsRef<Path>) -> Option<&str> {
+        let volumes = self.0.iter().filter(|(_, storage)| *storage == Storage::Volume);
+        let points = volumes.map(|(point, _)| point.as_str());
+        points.filter(|point| path.as_ref().starts_with(point)).max_by_key(|point| point.len())
+    }
+
     /// Whether the data at a path without links is known to end with the container.
     pub fn ends_with_container(&self, path: &Path) -> bool {
         // A table that could not be read has no mounts.

@@ -16,7 +16,8 @@ pub struct Plan {
 
 impl Plan {
     pub fn add_data_folder(&mut self, host: &dyn Host, folder: &str) {
-        let risk = match host.mounts().covering(folder) {
+        let mounts = host.mounts();
+        let risk = match mounts.covering(folder) {
             _ if !folder.starts_with('/') => None,
             Some(Storage::Volume) => None,
             Some(Storage::Anonymous) => Some(
@@ -26,7 +27,12 @@ impl Plan {
                 Some("is not on a volume: its data is removed with the container")
             }
         };
-        self.notes.extend(risk.map(|text| format!("{folder} {text}.")));
+        if let Some(risk) = risk {
+            let hidden = mounts.nearest_volume(folder);
+            let hidden =
+                hidden.map(|volume| format!(" Your volume at {volume} does not hold this folder."));
+            self.notes.push(format!("{folder} {risk}.{}", hidden.unwrap_or_default()));
+        }
         self.data_folders.push(folder.to_owned());
     }
 
@@ -61,6 +67,30 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::FakeHost;
+
+    fn notes_for_data(host: &FakeHost) -> String {
+        let mut plan = Plan::default();
+        plan.add_data_folder(host, "/var/lib/kafka/data");
+        plan.notes.concat()
+    }
+
+    #[test]
+    fn volume_that_an_anonymous_one_hides_is_named() {
+        let host = FakeHost::default().with_volume("/var/lib/kafka");
+        assert_eq!(notes_for_data(&host), "");
+
+        let notes = notes_for_data(&host.with_anonymous_volume("/var/lib/kafka/data"));
+        assert!(notes.contains("data is on an anonymous volume: "), "{notes}");
+        assert!(
+            notes.ends_with(" Your volume at /var/lib/kafka does not hold this folder."),
+            "{notes}"
+        );
+
+        let host = FakeHost::default().with_volume("/var/lib/kafka/secrets");
+        let notes = notes_for_data(&host.with_anonymous_volume("/var/lib/kafka/data"));
+        assert!(notes.ends_with("starts without its data."), "{notes}");
+    }
 
     #[test]
     fn level_of_log4j_becomes_logging_yaml() {

@@ -147,7 +147,7 @@ fn removal_reason(worst: &ReplicaLag) -> String {
 
     if is_silent(worst) {
         format!(
-            "it had not fetched {}{behind}. Was it stopped, paused, or cut off from the leader?",
+            "it had not fetched {}{behind}. Was it stopped, paused, or cut off from the leader, or is its network very slow?",
             time(worst.silent_ms)
         )
     } else {
@@ -193,7 +193,7 @@ fn shrink_line(broker: BrokerId, all: &[(TopicPartition, ReplicaLag)]) -> String
         };
         return format!(
             "broker {broker} does not fetch{since}: {what} {whom} on without it{lacks}. It has stopped, hangs, or \
-             cannot reach this broker"
+             cannot reach this broker, or its network is very slow"
         );
     }
 
@@ -229,7 +229,7 @@ mod tests {
             report.take_lines().0,
             [
                 "broker 3 does not fetch for 30 s: 50 partitions go on without it; it lacks up to 49 records (t-49). \
-              It has stopped, hangs, or cannot reach this broker"
+              It has stopped, hangs, or cannot reach this broker, or its network is very slow"
             ]
         );
         for partition in &partitions[..49] {

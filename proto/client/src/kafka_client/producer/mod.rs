@@ -6,6 +6,7 @@ mod outcome;
 mod queue;
 mod record;
 mod sender;
+mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
+use std::time::Duration;
 
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -10,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::outcome::{Outcome, partition_outcomes};
 use super::queue::Settled;
+use super::window::Window;
 use super::{DeliveryError, Producer, ProducerRecord, TICK};
 use crate::kafka_client::connection::MAX_QUEUED_CALLS;
 use crate::kafka_client::reports::REPORT_AFTER;
@@ -18,7 +20,8 @@ use crate::kafka_client::{CallError, Cluster, Connection, Target};
 
 pub(super) enum Event {
     Connected(i32, Result<Connection, CallError>),
-    Answered(i32, Vec<(usize, Outcome)>),
+    /// the leader, the round trip, and the outcome for each partition
+    Answered(i32, Duration, Vec<(usize, Outcome)>),
     Identity(Option<(i64, i16)>),
     Entered(Result<Vec<i32>, TransactionError>),
 }
@@ -29,6 +32,7 @@ pub(super) struct Link {
     /// `None` while a task connects
     connection: Option<Connection>,
     in_flight: usize,
+    window: Window,
     /// Only the oldest request has a task. So outcomes come in order, and none times out while it waits behind others.
     later: VecDeque<Pin<Box<dyn Future<Output = Event> + Send>>>,
 }
@@ -167,7 +171,7 @@ impl Producer {
                 .spawn(async move { Event::Connected(leader, cluster.open_broker(leader).await) });
             Link::default()
         });
-        let has_room = link.in_flight < self.options.max_in_flight.min(MAX_QUEUED_CALLS);
+        let has_room = link.in_flight < link.window.size();
         link.connection.clone().filter(|connection| has_room && !connection.is_closed())
     }
 
@@ -221,7 +225,11 @@ impl Producer {
         }
 
         let answer = connection.begin_call(version, &request, request.acks != 0);
-        let event = async move { Event::Answered(leader, partition_outcomes(&sent, answer.await)) };
+        let sent_at = Instant::now();
+        let event = async move {
+            let outcomes = partition_outcomes(&sent, answer.await);
+            Event::Answered(leader, sent_at.elapsed(), outcomes)
+        };
         let link = self.links.entry(leader).or_default();
         link.in_flight += 1;
         if link.in_flight == 1 {
@@ -247,9 +255,11 @@ impl Producer {
                 self.cluster.warn(error);
                 self.drop_link(leader);
             }
-            Event::Answered(leader, outcomes) => {
+            Event::Answered(leader, round_trip, outcomes) => {
                 let link = self.links.entry(leader).or_default();
                 link.in_flight -= 1;
+                let max_size = self.options.max_in_flight.min(MAX_QUEUED_CALLS);
+                link.window.on_answer(round_trip, self.options.request_timeout, max_size);
                 if let Some(next) = link.later.pop_front() {
                     self.running.spawn(next);
                 }

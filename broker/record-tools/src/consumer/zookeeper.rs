@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 
 use proto::kafka::Str;
 use proto::zk::client::SessionState;
-use proto_client::kafka_client::fetcher::{FetchOptions, Fetcher, PartitionFailure, Progress};
+use proto_client::kafka_client::fetcher::{
+    FetchOptions, Fetcher, PartitionFailure, Progress, warn_of_truncation,
+};
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 use proto_client::kafka_client::reports::REPORT_AFTER;
 use proto_client::kafka_client::{Cluster, Options as ClientOptions, Security};
@@ -282,6 +284,10 @@ impl OldConsumer {
         match failure {
             PartitionFailure::Refused(_, error) => return Err(Failure::from_code(error, None)),
             PartitionFailure::OutOfRange(partition, _) => self.fetcher.seek(partition, self.reset),
+            PartitionFailure::Truncated(partition, end) => {
+                warn_of_truncation(&partition, end);
+                self.fetcher.seek(partition, end);
+            }
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ mod check_json;
 mod client_events;
 mod client_keys;
 mod concurrent_changes;
+mod cut_logs;
 mod default_trust;
 mod doctor;
 mod kafka_tools;

@@ -16,7 +16,8 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::{Cluster, Leader, Leaders, is_passing};
 use super::connection::{CallError, Connection};
-use super::offsets::{ByPartition, TopicPartition, ask_for_offsets};
+use super::epochs::{Epochs, LastBatch};
+use super::offsets::{ByPartition, GroupOffset, TopicPartition, ask_for_offsets};
 
 /// Limits of a fetch, named as in Java's `ConsumerConfig`.
 #[derive(Debug, Clone, Copy)]
@@ -76,7 +77,17 @@ pub struct Delivered<'a> {
 pub enum PartitionFailure {
     /// the position is before the log's start or behind its end
     OutOfRange(TopicPartition, i64),
+    /// the log was cut below the position, at this offset
+    Truncated(TopicPartition, i64),
     Refused(TopicPartition, ErrorCode),
+}
+
+/// Tells the user that a consumer goes back to the end of a log that was cut.
+pub fn warn_of_truncation((topic, index): &TopicPartition, end: i64) {
+    tracing::warn!(
+        "Truncation detected for partition {topic}-{index}: the log has lost its records from offset {end} on, so this \
+         consumer continues there"
+    );
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -91,6 +102,10 @@ pub enum FetchError {
 #[derive(Debug, Default)]
 struct Fetched {
     partition: TopicPartition,
+    /// of the leader that has answered
+    leader_epoch: i32,
+    /// of the batch that was last begun
+    batch_epoch: i32,
     /// the batches that are not yet handed out completely
     records: Bytes,
     /// transactions that were aborted: first offset, producer
@@ -111,6 +126,8 @@ struct Asked {
     /// its position, or the time whose offset is wanted
     at: i64,
     leader_epoch: i32,
+    /// of the batch before its position, if the leader has to check that
+    last_fetched_epoch: i32,
 }
 
 #[derive(Debug)]
@@ -135,6 +152,7 @@ pub struct Fetcher {
     options: FetchOptions,
     /// the next offset to hand out
     positions: BTreeMap<TopicPartition, i64>,
+    epochs: Epochs,
     /// partitions that wait for their leader's answer where to begin, and the time that is asked for
     unplaced: BTreeMap<TopicPartition, i64>,
     /// when each partition has last got records
@@ -153,6 +171,7 @@ impl Fetcher {
             cluster,
             options,
             positions: BTreeMap::new(),
+            epochs: Epochs::default(),
             unplaced: BTreeMap::new(),
             served: BTreeMap::new(),
             busy: BTreeMap::new(),
@@ -164,6 +183,26 @@ impl Fetcher {
 
     pub fn positions(&self) -> &BTreeMap<TopicPartition, i64> {
         &self.positions
+    }
+
+    /// Returns the positions as a group commits them.
+    pub(super) fn to_commit(&self) -> BTreeMap<TopicPartition, GroupOffset> {
+        let with_epoch = |(partition, &offset): (&TopicPartition, &i64)| {
+            let leader_epoch = self.epochs.to_commit(partition, offset);
+            (partition.clone(), GroupOffset { offset, leader_epoch })
+        };
+        self.positions.iter().map(with_epoch).collect()
+    }
+
+    /// Takes the epoch of an offset at which a group continues.
+    pub(super) fn record_committed(&mut self, partition: TopicPartition, committed: GroupOffset) {
+        let GroupOffset { offset: position, leader_epoch: epoch } = committed;
+        self.epochs.record(partition, LastBatch { position, written_in: epoch, seen_in: epoch });
+    }
+
+    /// Forgets the epochs of topics that are deleted or no longer read.
+    pub(super) fn retain_epochs(&mut self, is_read: impl Fn(&Str) -> bool) {
+        self.epochs.retain(|(topic, _)| is_read(topic));
     }
 
     /// Fetches these partitions from now on, and no others.
@@ -225,8 +264,10 @@ impl Fetcher {
             if let Some(due) = self.busy.get(&id) {
                 self.leaders.await_answer(*due);
             } else if !waiting.contains(partition) {
+                let last_fetched_epoch = self.epochs.to_check(partition, at, leader_epoch);
                 let partition = partition.clone();
-                by_leader.entry(id).or_default().push(Asked { partition, at, leader_epoch });
+                let asked = Asked { partition, at, leader_epoch, last_fetched_epoch };
+                by_leader.entry(id).or_default().push(asked);
             }
         }
 
@@ -300,7 +341,7 @@ impl Fetcher {
         // A partition whose leader has changed may have been asked for at both.
         let answered: BTreeSet<_> = self.buffered.iter().map(|f| f.partition.clone()).collect();
         let mut failures = Vec::new();
-        for Asked { partition, at, .. } in asked {
+        for Asked { partition, at, leader_epoch, .. } in asked {
             let wanted = self.positions.get(&partition).or(self.unplaced.get(&partition));
             let present = self.leaders.entry(&partition.0, partition.1).map(|leader| leader.id);
             if wanted != Some(&at) || present != Some(leader) || answered.contains(&partition) {
@@ -308,7 +349,15 @@ impl Fetcher {
             }
 
             let taken = match (records.remove(&partition), offsets.remove(&partition)) {
-                (Some(data), _) => self.buffer(&partition, data),
+                (Some(data), _) if data.diverging_epoch.end_offset >= 0 => {
+                    self.epochs.forget(&partition);
+                    let end = data.diverging_epoch.end_offset;
+                    if end < at {
+                        failures.push(PartitionFailure::Truncated(partition, end));
+                    }
+                    continue;
+                }
+                (Some(data), _) => self.buffer(&partition, leader_epoch, data),
                 (_, Some(offset)) => {
                     offset.map(|offset| self.seek(partition.clone(), offset.max(0)))
                 }
@@ -321,6 +370,7 @@ impl Fetcher {
             match taken {
                 Ok(()) => {}
                 Err(ErrorCode::OFFSET_OUT_OF_RANGE) => {
+                    self.epochs.forget(&partition);
                     failures.push(PartitionFailure::OutOfRange(partition, at))
                 }
                 Err(error) if is_passing(error) => self.leaders.doubt(topic, *index, leader),
@@ -330,7 +380,12 @@ impl Fetcher {
         failures
     }
 
-    fn buffer(&mut self, partition: &TopicPartition, data: PartitionData) -> Result<(), ErrorCode> {
+    fn buffer(
+        &mut self,
+        partition: &TopicPartition,
+        leader_epoch: i32,
+        data: PartitionData,
+    ) -> Result<(), ErrorCode> {
         if data.error_code.is_some() {
             return Err(data.error_code);
         }
@@ -340,6 +395,7 @@ impl Fetcher {
             self.served.insert(partition.clone(), Instant::now());
             self.buffered.push_back(Fetched {
                 partition: partition.clone(),
+                leader_epoch,
                 records: records.clone(),
                 aborted: aborted.iter().map(|a| (a.first_offset, a.producer_id)).collect(),
                 ..Fetched::default()
@@ -360,6 +416,14 @@ impl Fetcher {
 
             let before = *position;
             let flow = deliver_records(&mut fetched, position, self.options, each)?;
+            if *position > before {
+                let batch = LastBatch {
+                    position: *position,
+                    written_in: fetched.batch_epoch,
+                    seen_in: fetched.leader_epoch,
+                };
+                self.epochs.record(fetched.partition.clone(), batch);
+            }
             if flow.is_break() {
                 fetched.has_begun = true;
                 self.buffered.push_front(fetched);
@@ -392,6 +456,7 @@ async fn fetch(
         partition: one.partition.1,
         fetch_offset: one.at,
         current_leader_epoch: if version >= 9 { one.leader_epoch } else { -1 },
+        last_fetched_epoch: if version >= 12 { one.last_fetched_epoch } else { -1 },
         partition_max_bytes: options.max_partition_bytes,
         ..FetchPartition::default()
     };
@@ -429,6 +494,7 @@ fn deliver_records(
             batch.check_crc().map_err(failed)?;
         }
 
+        fetched.batch_epoch = batch.header.leader_epoch;
         let producer = batch.header.producer_id;
         if options.read_committed {
             while let Some(first) =

@@ -24,7 +24,7 @@ use super::assignor::{Assignor, Claim, Subscriber, from_shares, to_shares};
 use super::cluster::{Cluster, Target};
 use super::connection::CallError;
 use super::incremental::{IncrementalMember, JOIN, LEAVE, LEAVE_STATIC};
-use super::offsets::{Committer, TopicPartition, fetch_committed};
+use super::offsets::{Committer, GroupOffset, TopicPartition, fetch_committed};
 
 /// The limit of a wait to leave a group. When the request does not arrive, the session ends by itself.
 pub(super) const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -203,7 +203,7 @@ impl Membership {
     pub(super) async fn fetch_committed(
         &self,
         partitions: &[TopicPartition],
-    ) -> Result<BTreeMap<TopicPartition, i64>, GroupError> {
+    ) -> Result<BTreeMap<TopicPartition, GroupOffset>, GroupError> {
         let group = &self.options.group;
         loop {
             let error = match fetch_committed(&self.cluster, group, Some(partitions), true).await {

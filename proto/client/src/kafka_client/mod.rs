@@ -10,6 +10,7 @@
 //! | `offsets` | log start and end, by time, committed, commit |
 //! | `assignor` | partitions shared out among members |
 //! | `fetcher` | records of given partitions |
+//! | `epochs` | what shows that a log was cut below a consumer's position |
 //! | `consumer` | a member of a group, or a reader of one partition |
 //! | `membership` | join, heartbeat, leave |
 //! | `incremental` | the state of a member with `group.protocol=consumer` |
@@ -25,6 +26,7 @@ mod call_error;
 pub mod cluster;
 pub mod connection;
 pub mod consumer;
+mod epochs;
 pub mod fetcher;
 mod hold;
 pub mod identity;

@@ -228,6 +228,14 @@ pub(super) async fn ask_for_offsets(
     Ok(found)
 }
 
+/// An offset as a group commits it.
+#[derive(Debug, Clone, Copy)]
+pub struct GroupOffset {
+    pub offset: i64,
+    /// of the batch before it; -1 if that is unknown
+    pub leader_epoch: i32,
+}
+
 /// Later versions of OffsetCommit and OffsetFetch name topics by their ids.
 const LAST_VERSION_WITH_NAMES: i16 = 9;
 
@@ -238,7 +246,7 @@ pub(super) async fn fetch_committed(
     group: &str,
     partitions: Option<&[TopicPartition]>,
     require_stable: bool,
-) -> Result<Result<BTreeMap<TopicPartition, i64>, ErrorCode>, CallError> {
+) -> Result<Result<BTreeMap<TopicPartition, GroupOffset>, ErrorCode>, CallError> {
     let ask = |coordinator| ask_for_committed(coordinator, group, partitions, require_stable);
     cluster.repeat(Target::Group(group), ask, |answer| answer.as_ref().err().copied()).await
 }
@@ -249,7 +257,7 @@ pub async fn ask_for_committed(
     group: &str,
     partitions: Option<&[TopicPartition]>,
     require_stable: bool,
-) -> Result<Result<BTreeMap<TopicPartition, i64>, ErrorCode>, CallError> {
+) -> Result<Result<BTreeMap<TopicPartition, GroupOffset>, ErrorCode>, CallError> {
     let version = coordinator.version_of::<OffsetFetchRequest>()?.min(LAST_VERSION_WITH_NAMES);
     let topics = partitions.map(|p| group_by_topic(p.iter().map(|p| (p.clone(), ()))));
     let indexes = |p: &Vec<(i32, ())>| p.iter().map(|(index, ())| *index).collect();
@@ -285,7 +293,7 @@ pub async fn ask_for_committed(
     for topic in &response.topics {
         rows.extend(topic.partitions.iter().map(|p| {
             let name = (topic.name.clone(), p.partition_index);
-            (name, p.committed_offset, p.error_code)
+            (name, p.committed_offset, p.committed_leader_epoch, p.error_code)
         }));
     }
 
@@ -294,7 +302,7 @@ pub async fn ask_for_committed(
         for topic in &group.topics {
             rows.extend(topic.partitions.iter().map(|p| {
                 let name = (topic.name.clone(), p.partition_index);
-                (name, p.committed_offset, p.error_code)
+                (name, p.committed_offset, p.committed_leader_epoch, p.error_code)
             }));
         }
     }
@@ -304,10 +312,10 @@ pub async fn ask_for_committed(
     }
 
     let mut offsets = BTreeMap::new();
-    for (partition, offset, error) in rows {
+    for (partition, offset, leader_epoch, error) in rows {
         match error {
             ErrorCode::NONE if offset >= 0 || partitions.is_none() => {
-                offsets.insert(partition, offset);
+                offsets.insert(partition, GroupOffset { offset, leader_epoch });
             }
             ErrorCode::NONE | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {}
             error => return Ok(Err(error)),
@@ -335,7 +343,7 @@ impl Committer {
 pub(super) async fn commit(
     cluster: &Cluster,
     who: &Committer,
-    offsets: &BTreeMap<TopicPartition, i64>,
+    offsets: &BTreeMap<TopicPartition, GroupOffset>,
 ) -> Result<Option<(TopicPartition, ErrorCode)>, CallError> {
     // The offsets of a deleted topic are not worth a wait.
     let cluster = cluster.clone().with_topic_creation(false);
@@ -346,7 +354,7 @@ pub(super) async fn commit(
 async fn send_commit(
     coordinator: Connection,
     who: &Committer,
-    offsets: &BTreeMap<TopicPartition, i64>,
+    offsets: &BTreeMap<TopicPartition, GroupOffset>,
 ) -> Result<Option<(TopicPartition, ErrorCode)>, CallError> {
     let topics = group_by_topic(offsets.iter().map(|(p, o)| (p.clone(), *o)));
     let request = OffsetCommitRequest {
@@ -360,9 +368,10 @@ async fn send_commit(
                 name,
                 partitions: partitions
                     .into_iter()
-                    .map(|(partition_index, committed_offset)| OffsetCommitRequestPartition {
+                    .map(|(partition_index, committed)| OffsetCommitRequestPartition {
                         partition_index,
-                        committed_offset,
+                        committed_offset: committed.offset,
+                        committed_leader_epoch: committed.leader_epoch,
                         committed_metadata: Some(Str::EMPTY),
                         ..OffsetCommitRequestPartition::default()
                     })

@@ -13,7 +13,7 @@ use proto::kafka::internal::consumer_protocol::{ConsumerProtocolAssignment, PROT
 use proto::kafka::internal::from_versioned_or_later;
 use proto::kafka::messages::describe_groups::DescribedGroup;
 use proto::kafka::messages::list_groups::ListedGroup;
-use proto_client::kafka_client::offsets::ask_for_committed;
+use proto_client::kafka_client::offsets::{GroupOffset, ask_for_committed};
 use proto_page::{Cell, Page, Query, Subject, Table};
 use proto_status::cluster::Cluster;
 use proto_status::findings::{Finding, Level, group_protocols};
@@ -207,7 +207,7 @@ async fn describe(
             .await
             .ok()?;
         is_whole &= fetched.is_ok();
-        for ((topic, index), offset) in fetched.unwrap_or_default() {
+        for ((topic, index), GroupOffset { offset, .. }) in fetched.unwrap_or_default() {
             // KafkaJS commits a negative offset for a reset. It is no position, so it has no lag.
             if offset >= 0 {
                 group.committed.insert(TopicPartition::new(&topic, index), offset);

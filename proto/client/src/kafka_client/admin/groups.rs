@@ -15,7 +15,7 @@ use proto::kafka::{ErrorCode, Refusal, Request};
 
 use super::{AdminError, UNANSWERED};
 use crate::kafka_client::offsets::{
-    Committer, TopicPartition, commit, fetch_committed, group_by_topic, list_offsets,
+    Committer, GroupOffset, TopicPartition, commit, fetch_committed, group_by_topic, list_offsets,
 };
 use crate::kafka_client::{Cluster, Connection, Target};
 
@@ -130,7 +130,8 @@ impl Cluster {
         &self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, i64>, AdminError> {
-        Ok(fetch_committed(self, group, None, false).await??)
+        let stored = fetch_committed(self, group, None, false).await??;
+        Ok(stored.into_iter().map(|(partition, one)| (partition, one.offset)).collect())
     }
 
     pub async fn commit_offsets(
@@ -138,7 +139,10 @@ impl Cluster {
         group: &str,
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), AdminError> {
-        let refused = commit(self, &Committer::non_member(group), offsets).await?;
+        let without_epoch =
+            |(partition, offset)| (partition, GroupOffset { offset, leader_epoch: -1 });
+        let offsets = offsets.clone().into_iter().map(without_epoch).collect();
+        let refused = commit(self, &Committer::non_member(group), &offsets).await?;
         refused.map_or(Ok(()), |(_, error)| Err(error.into()))
     }
 

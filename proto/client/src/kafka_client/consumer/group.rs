@@ -114,6 +114,7 @@ impl Consumer {
         let mut positions = self.fetcher.positions().clone();
         positions.retain(|(topic, _), _| self.known.contains_key(topic));
         self.fetcher.assign(positions);
+        self.fetcher.retain_epochs(|topic| self.known.contains_key(topic));
         self.begin_auto_commit(COMMIT_TIMEOUT);
         self.wait_for_commit().await;
 
@@ -149,7 +150,10 @@ impl Consumer {
         added.retain(|partition| !kept.contains_key(partition));
         let mut positions = BTreeMap::new();
         if !added.is_empty() {
-            positions = membership.fetch_committed(&added).await?;
+            for (partition, committed) in membership.fetch_committed(&added).await? {
+                positions.insert(partition.clone(), committed.offset);
+                self.fetcher.record_committed(partition, committed);
+            }
         }
 
         if let Subscription::Topics(_) = self.subscription {
@@ -220,11 +224,12 @@ impl Consumer {
 
         let who = membership.is_known().then(|| membership.committer());
         let cluster = self.cluster.with_retry_timeout(retry_timeout);
+        let with_epochs = self.fetcher.to_commit();
         self.commits.spawn(async move {
             let Some(who) = who else {
                 return (offsets, Some("this consumer is no longer a member".to_owned()));
             };
-            let failure = match commit(&cluster, &who, &offsets).await {
+            let failure = match commit(&cluster, &who, &with_epochs).await {
                 Ok(refused) => refused.map(|(_, code)| code.to_string()),
                 Err(error) => Some(error.to_string()),
             };

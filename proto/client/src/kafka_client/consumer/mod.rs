@@ -13,7 +13,9 @@ use tokio::time::{Instant, sleep};
 
 use self::group::Committed;
 use super::cluster::Cluster;
-use super::fetcher::{Delivered, FetchError, FetchOptions, Fetcher, PartitionFailure, Progress};
+use super::fetcher::{
+    Delivered, FetchError, FetchOptions, Fetcher, PartitionFailure, Progress, warn_of_truncation,
+};
 use super::membership::{GroupError, GroupOptions, Heartbeat, Membership};
 use super::offsets::{EARLIEST, LATEST, TopicPartition};
 
@@ -56,6 +58,10 @@ pub enum ConsumerError {
     Fetch(#[from] FetchError),
     #[error("Undefined offset with no reset policy for partitions: [{topic}-{partition}]")]
     NoOffset { topic: Str, partition: i32 },
+    #[error(
+        "Detected truncated partitions: {topic}-{partition} has lost its records from offset {end} on, and there is no reset policy"
+    )]
+    Truncated { topic: Str, partition: i32, end: i64 },
     #[error("topic {topic}: {error}")]
     Topic { topic: Str, error: ErrorCode },
     #[error("{topic}-{partition}: {error}")]
@@ -225,10 +231,25 @@ impl Consumer {
         }
     }
 
+    /// As in Java, a consumer without a reset policy does not move by itself.
+    fn on_truncation(&mut self, partition: TopicPartition, end: i64) -> Result<(), ConsumerError> {
+        if self.options.reset == Reset::None {
+            let (topic, partition) = partition;
+            return Err(ConsumerError::Truncated { topic, partition, end });
+        }
+
+        warn_of_truncation(&partition, end);
+        self.fetcher.seek(partition, end);
+        Ok(())
+    }
+
     fn on_failure(&mut self, failure: PartitionFailure) -> Result<(), ConsumerError> {
         let (partition, offset) = match failure {
             PartitionFailure::Refused((topic, partition), error) => {
                 return Err(ConsumerError::Partition { topic, partition, error });
+            }
+            PartitionFailure::Truncated(partition, end) => {
+                return self.on_truncation(partition, end);
             }
             PartitionFailure::OutOfRange(partition, offset) => (partition, offset),
         };

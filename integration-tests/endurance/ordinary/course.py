@@ -29,7 +29,8 @@ def begin(day: Day) -> None:
 
 def run_episode(day: Day, episode: str) -> None:
     # Apache's leader too loses what its followers are about to fetch. So a record of acks=all follows those of acks=1.
-    day.users.write(["sensors"], acks="1")
+    # It may lose them to the automatic election of a preferred leader too, so they go where none is due.
+    day.users.write(["sensors"], acks="1", partitions=day.list_settled_partitions("sensors"))
     day.users.write(["sensors", "table", "orders", "readings", newcomers.TOPIC])
     day.users.commit()
     day.await_health()

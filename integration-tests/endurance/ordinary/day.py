@@ -8,7 +8,7 @@ import cluster
 from .judge import Judge
 from .site import Site
 from .steady import SteadyClients
-from .users import DEADLINE_S, Users, await_metadata
+from .users import DEADLINE_S, PARTITIONS, Users, await_metadata
 
 
 class Day:
@@ -58,6 +58,14 @@ class Day:
     def recover(self) -> None:
         self.start_all()
         self.await_health()
+
+    def list_settled_partitions(self, topic: str) -> list[int]:
+        """Returns the partitions of which every broker knows that their preferred replica leads."""
+        settled = set(PARTITIONS)
+        for machine in self.plan.machines:
+            partitions = await_metadata(machine, topic, lambda known: topic in known.topics).topics[topic].partitions
+            settled &= {number for number, one in partitions.items() if one.leader == one.replicas[0]}
+        return sorted(settled)
 
     def await_health(self) -> None:
         def is_whole(metadata: Any) -> bool:

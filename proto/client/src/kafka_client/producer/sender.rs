@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
-use std::time::Duration;
 
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -20,8 +19,7 @@ use crate::kafka_client::{CallError, Cluster, Connection, Target};
 
 pub(super) enum Event {
     Connected(i32, Result<Connection, CallError>),
-    /// the leader, the round trip, and the outcome for each partition
-    Answered(i32, Duration, Vec<(usize, Outcome)>),
+    Answered(i32, Vec<(usize, Outcome)>),
     Identity(Option<(i64, i16)>),
     Entered(Result<Vec<i32>, TransactionError>),
 }
@@ -31,7 +29,6 @@ pub(super) enum Event {
 pub(super) struct Link {
     /// `None` while a task connects
     connection: Option<Connection>,
-    in_flight: usize,
     window: Window,
     /// Only the oldest request has a task. So outcomes come in order, and none times out while it waits behind others.
     later: VecDeque<Pin<Box<dyn Future<Output = Event> + Send>>>,
@@ -138,7 +135,7 @@ impl Producer {
     fn send_requests(&mut self) -> bool {
         // With acks=0, closing the connection is a broker's only way to report that it no longer leads.
         let is_lost = |link: &Link| {
-            link.in_flight == 0 && link.connection.as_ref().is_some_and(Connection::is_closed)
+            link.window.is_empty() && link.connection.as_ref().is_some_and(Connection::is_closed)
         };
         while let Some((&leader, _)) = self.links.iter().find(|(_, link)| is_lost(link)) {
             self.drop_link(leader);
@@ -171,7 +168,7 @@ impl Producer {
                 .spawn(async move { Event::Connected(leader, cluster.open_broker(leader).await) });
             Link::default()
         });
-        let has_room = link.in_flight < link.window.size();
+        let has_room = link.window.has_room(self.options.max_in_flight.min(MAX_QUEUED_CALLS));
         link.connection.clone().filter(|connection| has_room && !connection.is_closed())
     }
 
@@ -191,17 +188,21 @@ impl Producer {
         let Some(identity) = self.identity else { return false };
         let version = connection.version_of::<ProduceRequest>().unwrap_or(0);
         let mut partition_data = Vec::new();
+        let mut request_bytes = 0;
         for at in partitions {
             if !self.queues[at].prepare_sequence(identity) {
                 self.identity = None;
                 continue;
             }
             match self.queues[at].send(leader, version, &self.options) {
-                Ok(bytes) => partition_data.push(PartitionProduceData {
-                    index: at as i32,
-                    records: Records::Bytes(bytes),
-                    ..Default::default()
-                }),
+                Ok(bytes) => {
+                    request_bytes += bytes.len();
+                    partition_data.push(PartitionProduceData {
+                        index: at as i32,
+                        records: Records::Bytes(bytes),
+                        ..Default::default()
+                    });
+                }
                 Err(error) => drop(self.give_up(at, &DeliveryError::Explained(error.to_string()))),
             }
         }
@@ -225,18 +226,14 @@ impl Producer {
         }
 
         let answer = connection.begin_call(version, &request, request.acks != 0);
-        let sent_at = Instant::now();
-        let event = async move {
-            let outcomes = partition_outcomes(&sent, answer.await);
-            Event::Answered(leader, sent_at.elapsed(), outcomes)
-        };
+        let event = async move { Event::Answered(leader, partition_outcomes(&sent, answer.await)) };
         let link = self.links.entry(leader).or_default();
-        link.in_flight += 1;
-        if link.in_flight == 1 {
+        if link.window.is_empty() {
             self.running.spawn(event);
         } else {
             link.later.push_back(Box::pin(event));
         }
+        link.window.on_send(request_bytes, Instant::now());
         true
     }
 
@@ -255,11 +252,9 @@ impl Producer {
                 self.cluster.warn(error);
                 self.drop_link(leader);
             }
-            Event::Answered(leader, round_trip, outcomes) => {
+            Event::Answered(leader, outcomes) => {
                 let link = self.links.entry(leader).or_default();
-                link.in_flight -= 1;
-                let max_size = self.options.max_in_flight.min(MAX_QUEUED_CALLS);
-                link.window.on_answer(round_trip, self.options.request_timeout, max_size);
+                link.window.on_answer(self.options.request_timeout, Instant::now());
                 if let Some(next) = link.later.pop_front() {
                     self.running.spawn(next);
                 }

@@ -61,7 +61,9 @@ fn consumers_continue_where_a_log_was_cut() {
     assert_eq!(records, ["kept", "lost", "first", "second"], "{log}");
     assert!(log.contains("t-0: the log has lost its records from offset 1 on"), "{log}");
 
-    assert_eq!(consume("--group later --max-messages 1").success(), "first\n");
+    for record in ["first\n", "second\n"] {
+        assert_eq!(consume("--group later --max-messages 1").success(), record);
+    }
 
     let strict = consume(&format!("--group strict --max-messages 1 {NO_RESET}"));
     assert_eq!(strict.stdout, "");

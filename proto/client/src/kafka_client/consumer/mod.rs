@@ -239,8 +239,14 @@ impl Consumer {
         }
 
         warn_of_truncation(&partition, end);
-        self.fetcher.seek(partition, end);
+        self.reset_position(partition, end);
         Ok(())
+    }
+
+    /// The consumer may reach its committed offset again, and must then commit that offset's new epoch.
+    fn reset_position(&mut self, partition: TopicPartition, offset: i64) {
+        self.committed.remove(&partition);
+        self.fetcher.seek(partition, offset);
     }
 
     fn on_failure(&mut self, failure: PartitionFailure) -> Result<(), ConsumerError> {
@@ -260,7 +266,7 @@ impl Consumer {
             partition.0,
             partition.1
         );
-        self.fetcher.seek(partition, time);
+        self.reset_position(partition, time);
         Ok(())
     }
 }

@@ -53,6 +53,14 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         tracing::warn!("The configuration 'enable.idempotence' has no effect without acks=all.");
     }
 
+    let max_in_flight = set.parse_value("max.in.flight.requests.per.connection")?;
+    if max_in_flight > Some(NonZeroUsize::MIN) {
+        tracing::warn!(
+            "The configuration 'max.in.flight.requests.per.connection' has no effect above 1. This tool has one request in flight to \
+             each broker."
+        );
+    }
+
     let mut time = |key, unset| -> Result<Duration, Failure> {
         Ok(set.flag_or_key_duration(key, None)?.unwrap_or(unset))
     };
@@ -73,9 +81,6 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         retries: set.parse_value("retries")?.unwrap_or(base.retries),
         idempotence: idempotence.unwrap_or(acks == -1),
         partitioner: read_partitioner(set)?,
-        max_in_flight: set
-            .parse_value("max.in.flight.requests.per.connection")?
-            .map_or(base.max_in_flight, NonZeroUsize::get),
     })
 }
 

@@ -57,6 +57,7 @@ const NO_KEYS: &[&str] = &[
     "allow.everyone.if.no.acl.found",
     "authority.key",
     "authorizer.zookeeper.",
+    "batch.size",
     "buffer.memory",
     "config.providers",
     "default.api.timeout.ms",

@@ -38,7 +38,7 @@ use crate::wrong_port::is_zookeeper;
 /// still acknowledges.
 const GONE_AFTER: Duration = Duration::from_secs(5);
 
-pub(super) const MAX_QUEUED_CALLS: usize = 64;
+const MAX_QUEUED_CALLS: usize = 64;
 
 /// Options of a connection.
 #[derive(Debug, Clone)]
@@ -367,31 +367,23 @@ impl Connection {
         Ok(body)
     }
 
-    /// Queues a request at once, so that requests keep the order of these calls. Its timeout begins when the future is polled.
-    /// A request without an answer ends when the system has it.
-    pub(super) fn begin_call<R: Request>(
-        self,
+    /// Sends a request that may have no answer. Such a request ends when the system has it.
+    pub(super) async fn call_or_send<R: Request>(
+        &self,
         version: i16,
         request: &R,
         has_answer: bool,
-    ) -> impl Future<Output = Result<Option<R::Response>, CallError>> + use<R> {
+    ) -> Result<Option<R::Response>, CallError> {
         let (sender, receiver) = oneshot::channel();
         let (answer, written) =
             if has_answer { (Some(sender), None) } else { (None, Some(sender)) };
-        let queued = self.encode(version, request).and_then(|request| {
-            let id = request.correlation_id;
-            self.calls
-                .try_send(Call { request, answer, written })
-                .map_err(|_| self.closed_error())?;
-            Ok(id)
-        });
+        let request = self.encode(version, request)?;
+        let id = request.correlation_id;
+        self.calls.try_send(Call { request, answer, written }).map_err(|_| self.closed_error())?;
 
-        async move {
-            let id = queued?;
-            let work = async { receiver.await.map_err(|_| self.closed_error()) };
-            let frame = self.wait_for_frame(R::KEY, work).await?;
-            has_answer.then(|| self.decode::<R>(version, id, &frame)).transpose()
-        }
+        let work = async { receiver.await.map_err(|_| self.closed_error()) };
+        let frame = self.wait_for_frame(R::KEY, work).await?;
+        has_answer.then(|| self.decode::<R>(version, id, &frame)).transpose()
     }
 
     /// Returns the frame of the answer. It takes bytes, so that it is compiled once and not for each type of request.

@@ -297,13 +297,10 @@ fn observe(event: Event, java: Option<Java>) -> BTreeMap<String, String> {
     }
     let mut admin = admin.unwrap_or_else(|| scene.start(ADMIN, &healthy));
 
-    // The healthy partition goes on. The distant broker gets further batches before any answer returns.
+    // The healthy partition goes on, while the records of the other one wait.
     for number in [2, 3] {
-        let waiting = producer.write(1, number);
+        producer.write(1, number);
         await_printed(&consumers, &producer.write(0, number));
-        if event == Event::Distant {
-            wait_until(&waiting, || relay.with(|traffic| traffic.carried.contains(&waiting)));
-        }
     }
 
     relay.with(|traffic| traffic.holds_answers = false);

@@ -6,7 +6,6 @@ mod outcome;
 mod queue;
 mod record;
 mod sender;
-mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -152,8 +151,8 @@ impl Producer {
         let progresses =
             |queue: &&Queue| queue.stalled_since().is_some_and(|at| at.elapsed() < TICK);
         let backlog: usize = self.queues.iter().filter(progresses).map(|queue| queue.memory).sum();
-        let window = self.options.batch_size.saturating_mul(self.options.max_in_flight);
-        backlog >= USEFUL_BACKLOG.max(window)
+        // One batch is in flight while the next one fills.
+        backlog >= USEFUL_BACKLOG.max(self.options.batch_size.saturating_mul(2))
     }
 
     /// Takes a record. It waits only for the topic and for room in `buffer.memory`, and for `max.block.ms` at most.

@@ -16,7 +16,6 @@ pub struct ProducerOptions {
     pub buffer_memory: usize,
     pub retries: u32,
     pub backoff: Backoff,
-    pub max_in_flight: usize,
     pub metadata_max_age: Duration,
     /// limits each record
     pub max_request_size: usize,
@@ -36,7 +35,6 @@ impl Default for ProducerOptions {
             buffer_memory: 32 << 20,
             retries: u32::MAX,
             backoff: Backoff::default(),
-            max_in_flight: 5,
             metadata_max_age: Duration::from_secs(300),
             max_request_size: usize::MAX,
             request_timeout: Duration::from_secs(30),

@@ -1,5 +1,5 @@
-//! The batches of one partition, and the rules that keep their order while several are in flight (Java: `RecordAccumulator`).
-//! It is pure: the producer sends the batches, and brings their outcomes in the same order.
+//! The batches of one partition (Java: `RecordAccumulator`). Only the first one is in flight, so none can overtake another.
+//! It is pure: the producer sends the batches, and brings their outcomes.
 
 use std::collections::VecDeque;
 
@@ -10,9 +10,6 @@ use tokio::time::Instant;
 use super::outcome::Outcome;
 use super::record::{build_message_set, build_record_batch, sequence_after};
 use super::{DeliveryError, ProducerOptions, ProducerRecord};
-
-/// A broker recognizes the repetition of this many batches.
-const REMEMBERED_BATCHES: usize = 5;
 
 /// Records with the offset of the first one, or with the reason why they are lost.
 pub(super) type Settled = (Vec<ProducerRecord>, Result<i64, DeliveryError>);
@@ -36,14 +33,8 @@ impl Batch {
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// Those that have failed come first, then those in flight, and then the others.
     batches: VecDeque<Batch>,
-    failed: usize,
-    /// the encoded size of each batch in flight
-    in_flight: VecDeque<usize>,
-    sent_to: i32,
-    /// the largest batch that the leader has taken since the last failure
-    accepted_bytes: usize,
+    is_in_flight: bool,
     retry_at: Option<Instant>,
     acked_at: Option<Instant>,
     /// producer id and epoch. Each partition raises its own epoch, so the batches of the others stay valid.
@@ -62,8 +53,7 @@ impl Queue {
 
     pub(super) fn push(&mut self, record: ProducerRecord, batch_size: usize, now: Instant) {
         self.memory += record.memory();
-        let mut unsent = self.batches.range_mut(self.failed + self.in_flight.len()..);
-        let open = unsent.next_back().filter(|batch| batch.sequence.is_none());
+        let open = self.batches.back_mut().filter(|batch| batch.sequence.is_none());
         if let Some(batch) = open.filter(|batch| batch.bytes + record.size() <= batch_size) {
             batch.bytes += record.size();
             batch.records.push(record);
@@ -77,20 +67,9 @@ impl Queue {
         Some(self.batches.front()?.created).max(self.acked_at)
     }
 
-    /// Whether the next batch may go to this leader now.
-    pub(super) fn is_ready(&self, leader: i32, now: Instant) -> bool {
-        let sent = self.in_flight.len();
-        let Some(last_bytes) = self.in_flight.back() else {
-            return !self.batches.is_empty() && self.retry_at.is_none_or(|at| now >= at);
-        };
-
-        // Without idempotence, or at a leader that does not know the producer yet, a batch could overtake one that is refused.
-        // So it follows only a first attempt, of a size that this leader has taken.
-        let is_steady = self.failed == 0 && !self.has_gap && self.sent_to == leader;
-        let will_be_taken =
-            *last_bytes <= self.accepted_bytes && self.batches[sent - 1].failures == 0;
-        let is_remembered = !self.is_idempotent() || sent < REMEMBERED_BATCHES;
-        sent < self.batches.len() && is_steady && will_be_taken && is_remembered
+    /// Whether the first batch may be sent now.
+    pub(super) fn is_ready(&self, now: Instant) -> bool {
+        !self.is_in_flight && !self.batches.is_empty() && self.retry_at.is_none_or(|at| now >= at)
     }
 
     fn is_idempotent(&self) -> bool {
@@ -112,15 +91,14 @@ impl Queue {
         true
     }
 
-    /// Counts the next batch as in flight. Returns its bytes in the format of this version of Produce.
+    /// Counts the first batch as in flight. Returns its bytes in the format of this version of Produce.
     pub(super) fn send(
         &mut self,
-        leader: i32,
         version: i16,
         options: &ProducerOptions,
     ) -> Result<Bytes, RecordsError> {
         let (producer_id, producer_epoch) = self.identity.unwrap_or((-1, -1));
-        let batch = &mut self.batches[self.in_flight.len()];
+        let batch = &mut self.batches[0];
         let sequence = batch.sequence.unwrap_or(self.next_sequence);
         let bytes = if version < 3 {
             build_message_set(&batch.records, u8::from(version == 2), options.compression)?
@@ -139,31 +117,21 @@ impl Queue {
         if batch.sequence.replace(sequence).is_none() {
             self.next_sequence = sequence_after(sequence, batch.records.len());
         }
-        if std::mem::replace(&mut self.sent_to, leader) != leader {
-            self.accepted_bytes = 0;
-        }
-        self.in_flight.push_back(bytes.len());
+        self.is_in_flight = true;
         Ok(bytes.into())
     }
 
-    /// Takes the outcome of the oldest batch in flight. Returns its records, unless they are sent again.
+    /// Takes the outcome of the batch in flight. Returns its records, unless they are sent again.
     pub(super) fn on_outcome(
         &mut self,
         outcome: Outcome,
         options: &ProducerOptions,
         now: Instant,
     ) -> Option<Settled> {
-        let bytes = self.in_flight.pop_front()?;
-        let is_done = matches!(outcome, Outcome::Done(_));
-        self.accepted_bytes = if is_done { self.accepted_bytes.max(bytes) } else { 0 };
-
-        let result = self.judge(outcome, options, now);
-        let settled = result.and_then(|result| self.settle(self.failed, result));
-        self.failed += usize::from(settled.is_none());
-        if self.in_flight.is_empty() {
-            self.failed = 0;
-        }
-        settled
+        debug_assert!(self.is_in_flight);
+        self.is_in_flight = false;
+        let result = self.judge(outcome, options, now)?;
+        self.settle(result)
     }
 
     fn judge(
@@ -172,7 +140,7 @@ impl Queue {
         options: &ProducerOptions,
         now: Instant,
     ) -> Option<Result<i64, DeliveryError>> {
-        let batch = &mut self.batches[self.failed];
+        let batch = self.batches.front_mut()?;
         match outcome {
             Outcome::Done(offset) => {
                 self.acked_at = Some(now);
@@ -182,8 +150,6 @@ impl Queue {
                 self.retry_at = now.checked_add(options.backoff.doubled(batch.failures));
                 batch.failures += 1;
             }
-            // It has only come before the repetition of an earlier batch.
-            Outcome::OutOfSequence(_) if self.failed > 0 => {}
             // The leader has stored none of the batches, so a new sequence cannot double one.
             Outcome::OutOfSequence(_) if !self.is_transactional && batch.sequence != Some(0) => {
                 self.batches.iter_mut().for_each(|batch| batch.sequence = None);
@@ -195,8 +161,7 @@ impl Queue {
                     batch.sequence.map(|first| sequence_after(first, batch.records.len()));
                 let rest = Batch::new(rest, batch.created, sequence);
                 batch.bytes -= rest.bytes;
-                self.failed += 1;
-                self.batches.insert(self.failed, rest);
+                self.batches.insert(1, rest);
             }
             Outcome::Again(reason) | Outcome::OutOfSequence(reason) => {
                 return Some(Err(DeliveryError::Explained(reason)));
@@ -206,13 +171,13 @@ impl Queue {
         None
     }
 
-    /// Gives up the first batch, unless one is in flight.
+    /// Gives up the first batch, unless it is in flight.
     pub(super) fn give_up(&mut self, reason: &DeliveryError) -> Option<Settled> {
-        self.in_flight.is_empty().then(|| self.settle(0, Err(reason.clone())))?
+        if self.is_in_flight { None } else { self.settle(Err(reason.clone())) }
     }
 
-    fn settle(&mut self, at: usize, result: Result<i64, DeliveryError>) -> Option<Settled> {
-        let batch = self.batches.remove(at)?;
+    fn settle(&mut self, result: Result<i64, DeliveryError>) -> Option<Settled> {
+        let batch = self.batches.pop_front()?;
         self.memory -= batch.records.iter().map(ProducerRecord::memory).sum::<usize>();
         self.has_gap |= result.is_err() && batch.sequence.is_some() && self.is_idempotent();
         Some((batch.records, result))
@@ -268,7 +233,6 @@ mod tests {
 
     #[test]
     fn lost_requests_and_answers_neither_double_nor_reorder_a_record() {
-        let mut most_in_flight = 0;
         for seed in 1..=300_u64 {
             let mut state = seed;
             let mut roll = |sides: u64| {
@@ -293,13 +257,13 @@ mod tests {
                         queue.push(record, options.batch_size, now);
                         pushed += 1;
                     }
-                    2 | 3 if queue.is_ready(1, now) => {
+                    2 | 3 if queue.is_ready(now) => {
                         assert!(queue.prepare_sequence((7, 0)));
-                        let bytes = queue.send(1, 9, &options).unwrap();
+                        let bytes = queue.send(9, &options).unwrap();
                         let arrived = (roll(12) > 0).then(|| log.append(&bytes));
                         let answered = arrived.filter(|_| roll(12) > 0);
                         outcomes.push_back(answered.unwrap_or(Outcome::Again(String::new())));
-                        most_in_flight = most_in_flight.max(outcomes.len());
+                        assert_eq!(outcomes.len(), 1, "seed {seed}");
                     }
                     4 => {
                         let Some(outcome) = outcomes.pop_front() else { continue };
@@ -315,6 +279,5 @@ mod tests {
             assert!(acked.iter().all(|number| log.stored.contains(number)), "seed {seed}");
             assert!(retries < u32::MAX || acked.len() == 99, "seed {seed}: {acked:?}");
         }
-        assert_eq!(most_in_flight, REMEMBERED_BATCHES);
     }
 }

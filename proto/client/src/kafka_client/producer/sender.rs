@@ -1,7 +1,9 @@
 //! Exchanges a producer's batches with their leaders (Java: `Sender`). Each wait for a broker is a task of its own.
+//!
+//! A leader has one request in flight, where Java's producer allows five. On a narrow link, further requests would only fill its
+//! queue, until they time out and are stored twice.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::pin::Pin;
+use std::collections::BTreeMap;
 
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -10,9 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::outcome::{Outcome, partition_outcomes};
 use super::queue::Settled;
-use super::window::Window;
 use super::{DeliveryError, Producer, ProducerRecord, TICK};
-use crate::kafka_client::connection::MAX_QUEUED_CALLS;
 use crate::kafka_client::reports::REPORT_AFTER;
 use crate::kafka_client::transactions::TransactionError;
 use crate::kafka_client::{CallError, Cluster, Connection, Target};
@@ -29,9 +29,7 @@ pub(super) enum Event {
 pub(super) struct Link {
     /// `None` while a task connects
     connection: Option<Connection>,
-    window: Window,
-    /// Only the oldest request has a task. So outcomes come in order, and none times out while it waits behind others.
-    later: VecDeque<Pin<Box<dyn Future<Output = Event> + Send>>>,
+    awaits_answer: bool,
 }
 
 impl Producer {
@@ -43,7 +41,7 @@ impl Producer {
 
         self.review_waiting_batches();
         self.prepare();
-        while self.send_requests() {}
+        self.send_requests();
 
         tokio::select! {
             Some(Ok(event)) = self.running.join_next() => self.on_event(event),
@@ -131,11 +129,11 @@ impl Producer {
         }
     }
 
-    /// Sends one request to each leader that has room for it. Returns whether it has sent any.
-    fn send_requests(&mut self) -> bool {
+    /// Sends a request to each leader that has records waiting and no request in flight.
+    fn send_requests(&mut self) {
         // With acks=0, closing the connection is a broker's only way to report that it no longer leads.
         let is_lost = |link: &Link| {
-            link.window.is_empty() && link.connection.as_ref().is_some_and(Connection::is_closed)
+            !link.awaits_answer && link.connection.as_ref().is_some_and(Connection::is_closed)
         };
         while let Some((&leader, _)) = self.links.iter().find(|(_, link)| is_lost(link)) {
             self.drop_link(leader);
@@ -146,30 +144,27 @@ impl Producer {
         for (at, queue) in self.queues.iter().enumerate().filter(|(_, queue)| queue.memory > 0) {
             let Some(leader) = self.leaders.find(&self.topic, at as i32) else { continue };
             let has_entered = self.transactions.is_none() || self.entered.contains(&(at as i32));
-            if has_entered && self.spoilt.is_none() && queue.is_ready(leader.id, now) {
+            if has_entered && self.spoilt.is_none() && queue.is_ready(now) {
                 ready.entry(leader.id).or_default().push(at);
             }
         }
 
-        let mut has_sent = false;
         for (leader, partitions) in ready {
-            if let Some(connection) = self.find_room(leader) {
-                has_sent |= self.send_request(leader, connection, partitions);
+            if let Some(connection) = self.find_free_connection(leader) {
+                self.send_request(leader, connection, partitions);
             }
         }
-        has_sent
     }
 
-    /// Returns a leader's connection if it takes a further request, and begins to connect if there is none.
-    fn find_room(&mut self, leader: i32) -> Option<Connection> {
+    /// Returns a leader's connection if it has no request in flight, and begins to connect if there is none.
+    fn find_free_connection(&mut self, leader: i32) -> Option<Connection> {
         let link = self.links.entry(leader).or_insert_with(|| {
             let cluster = self.cluster.clone();
             self.running
                 .spawn(async move { Event::Connected(leader, cluster.open_broker(leader).await) });
             Link::default()
         });
-        let has_room = link.window.has_room(self.options.max_in_flight.min(MAX_QUEUED_CALLS));
-        link.connection.clone().filter(|connection| has_room && !connection.is_closed())
+        link.connection.clone().filter(|connection| !link.awaits_answer && !connection.is_closed())
     }
 
     fn drop_link(&mut self, leader: i32) {
@@ -179,35 +174,26 @@ impl Producer {
         }
     }
 
-    fn send_request(
-        &mut self,
-        leader: i32,
-        mut connection: Connection,
-        partitions: Vec<usize>,
-    ) -> bool {
-        let Some(identity) = self.identity else { return false };
+    fn send_request(&mut self, leader: i32, mut connection: Connection, partitions: Vec<usize>) {
+        let Some(identity) = self.identity else { return };
         let version = connection.version_of::<ProduceRequest>().unwrap_or(0);
         let mut partition_data = Vec::new();
-        let mut request_bytes = 0;
         for at in partitions {
             if !self.queues[at].prepare_sequence(identity) {
                 self.identity = None;
                 continue;
             }
-            match self.queues[at].send(leader, version, &self.options) {
-                Ok(bytes) => {
-                    request_bytes += bytes.len();
-                    partition_data.push(PartitionProduceData {
-                        index: at as i32,
-                        records: Records::Bytes(bytes),
-                        ..Default::default()
-                    });
-                }
+            match self.queues[at].send(version, &self.options) {
+                Ok(bytes) => partition_data.push(PartitionProduceData {
+                    index: at as i32,
+                    records: Records::Bytes(bytes),
+                    ..Default::default()
+                }),
                 Err(error) => drop(self.give_up(at, &DeliveryError::Explained(error.to_string()))),
             }
         }
         if partition_data.is_empty() {
-            return false;
+            return;
         }
 
         let sent: Vec<usize> = partition_data.iter().map(|data| data.index as usize).collect();
@@ -225,16 +211,11 @@ impl Producer {
             connection = connection.with_extra_timeout(self.options.delivery_timeout);
         }
 
-        let answer = connection.begin_call(version, &request, request.acks != 0);
-        let event = async move { Event::Answered(leader, partition_outcomes(&sent, answer.await)) };
-        let link = self.links.entry(leader).or_default();
-        if link.window.is_empty() {
-            self.running.spawn(event);
-        } else {
-            link.later.push_back(Box::pin(event));
-        }
-        link.window.on_send(request_bytes, Instant::now());
-        true
+        self.links.entry(leader).or_default().awaits_answer = true;
+        self.running.spawn(async move {
+            let answer = connection.call_or_send(version, &request, request.acks != 0).await;
+            Event::Answered(leader, partition_outcomes(&sent, answer))
+        });
     }
 
     fn on_event(&mut self, event: Event) {
@@ -253,11 +234,7 @@ impl Producer {
                 self.drop_link(leader);
             }
             Event::Answered(leader, outcomes) => {
-                let link = self.links.entry(leader).or_default();
-                link.window.on_answer(self.options.request_timeout, Instant::now());
-                if let Some(next) = link.later.pop_front() {
-                    self.running.spawn(next);
-                }
+                self.links.entry(leader).or_default().awaits_answer = false;
                 outcomes.into_iter().for_each(|(at, outcome)| self.on_outcome(leader, at, outcome));
             }
         }

@@ -159,10 +159,11 @@ fn every_operation_and_error_then_random_requests() {
 
 #[test]
 fn containers_and_ttl_nodes_go_away() {
+    // If a deletion has not ended at its next check, Apache's server requests it again, which takes a further zxid.
     let configure = |config: ZkConfig| {
         config
             .property("zookeeper.extendedTypesEnabled", "true")
-            .property("znode.container.checkIntervalMs", "200")
+            .property("znode.container.checkIntervalMs", "2000")
             .property("znode.container.maxNeverUsedIntervalMs", "500")
     };
     run("containers", configure, &directed::containers(), 0, &[]);

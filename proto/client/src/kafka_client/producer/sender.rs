@@ -156,7 +156,7 @@ impl Producer {
         }
     }
 
-    /// Returns a leader's connection if it has no request in flight, and begins to connect if there is none.
+    /// Returns the connection to a leader, unless a request is in flight on it. Opens a connection if the leader has none.
     fn find_free_connection(&mut self, leader: i32) -> Option<Connection> {
         let link = self.links.entry(leader).or_insert_with(|| {
             let cluster = self.cluster.clone();

@@ -43,8 +43,11 @@ pytest_results() {
 import sys
 import xml.etree.ElementTree as tree
 for case in tree.parse(sys.argv[1]).getroot().iter("testcase"):
-    failed = case.find("failure") is not None or case.find("error") is not None
-    outcome = "FAIL" if failed else "SKIP" if case.find("skipped") is not None else "PASS"
+    failures = case.findall("failure") + case.findall("error")
+    for failure in failures:
+        reason = " ".join(failure.get("message", "").split())
+        print(f"{case.get('name')}: {reason[:400]}", file=sys.stderr)
+    outcome = "FAIL" if failures else "SKIP" if case.find("skipped") is not None else "PASS"
     print(outcome, (case.get("classname") + "::" + case.get("name")).replace(" ", "_"))
 PYTHON
 }

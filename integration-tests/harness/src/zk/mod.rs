@@ -30,4 +30,4 @@ pub use logs::{logged, logs};
 pub use masked::{masked, shape};
 pub use raw::{RawConn, Received, frame, plain_connect};
 pub use reconfig::reconfig;
-pub use server::{ZkConfig, ZkServer, four_letter, serves};
+pub use server::{ZkConfig, ZkServer, current_snapshot_name, four_letter, serves};

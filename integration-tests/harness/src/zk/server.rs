@@ -177,6 +177,16 @@ pub fn four_letter(addr: SocketAddr, word: &str) -> String {
     ask(addr, word, TEST_TIMEOUT)
 }
 
+/// Returns the name of the snapshot of a serving server's current state.
+///
+/// A start writes that snapshot. Ours does so in the background, so a test waits for it before it looks at the files.
+#[track_caller]
+pub fn current_snapshot_name(addr: SocketAddr) -> String {
+    let answer = four_letter(addr, "srvr");
+    let zxid = answer.lines().find_map(|line| line.strip_prefix("Zxid: 0x"));
+    format!("snapshot.{}", zxid.expect("the zxid in the answer to srvr"))
+}
+
 /// Whether a server, whosever, serves clients there; for a wait that began then.
 pub fn serves(addr: SocketAddr, begun: Instant) -> bool {
     // Before it is ready Java's server answers with a sentence instead.

@@ -15,7 +15,7 @@ use std::time::Instant;
 use harness::java_or_skip;
 use harness::peers::{Java, is_full_run, recorded};
 use harness::proc::{Port, binary, name_port, repo_root, run, wait_until};
-use harness::zk::{Ensemble, Kind, masked, serves};
+use harness::zk::{Ensemble, Kind, current_snapshot_name, masked, serves};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
@@ -192,6 +192,10 @@ impl Place {
         if starts.contains(&true) && finished.status.success() {
             let begun = Instant::now();
             wait_until("the server to serve", || serves(self.port.addr(), begun));
+            let snapshot = format!("/{}", current_snapshot_name(self.port.addr()));
+            wait_until("the snapshot of the start", || {
+                self.files().iter().any(|name| name.ends_with(&snapshot))
+            });
         }
         Left {
             code: finished.status.code(),
@@ -254,15 +258,9 @@ fn difference(line: &str, version: &str, theirs: &Left, ours: &Left) -> Option<S
         false if exception => !ours.stderr.is_empty(),
         false => printed(theirs) == printed(ours),
     };
-    // Our server writes the snapshot of a start in the background. Where the logs lie apart, Java's looks there for the mark that
-    // zkServer-initialize.sh has left next to the data.
+    // Where the logs lie apart, Java's server looks there for the mark that zkServer-initialize.sh has left next to the data.
     let kept = |left: &Left| -> Vec<String> {
-        let of_java = |name: &String| {
-            let later = name.contains("/snapshot.") && !name.ends_with("/snapshot.0");
-            later || name == "apart/initialize"
-        };
-        let files = left.files.iter();
-        files.filter(|name| !of_java(name)).cloned().collect()
+        left.files.iter().filter(|name| *name != "apart/initialize").cloned().collect()
     };
     let same = same_output && theirs.code == ours.code && kept(theirs) == kept(ours);
     (!same).then(|| format!("{line}: Apache's {theirs:#?}, ours {ours:#?}"))

@@ -17,7 +17,7 @@ use std::process::Command;
 use harness::java_or_skip;
 use harness::load::process::resident_kib;
 use harness::proc::{Port, Process, binary, repo_root, run, skipped, wait_until};
-use harness::zk::{ZkClient, four_letter};
+use harness::zk::{ZkClient, current_snapshot_name, four_letter};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use proto::jute::Jute;
@@ -486,6 +486,8 @@ fn zkcleanup_removes_what_javas_does() {
         }
     }
     at.start();
+    let snapshot = current_snapshot_name(at.port.addr());
+    wait_until("the snapshot of the start", || at.files("data").contains(&snapshot));
     let of_java = |folder: &str| at.path("java").join(folder).display().to_string();
     let arguments = [of_java("logs-of-transactions"), of_java("data"), "-n".into(), "4".into()];
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();

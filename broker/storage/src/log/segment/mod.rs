@@ -371,12 +371,13 @@ impl Segment {
         offset: i64,
         disk: Disk,
     ) -> Result<Option<BatchPosition>, ScanError> {
+        // A remembered batch may lie in a hole. A cut there would forget the hole's first part.
+        if let Some(hole) = self.locate_hole(offset) {
+            return Ok(Some(hole));
+        }
         if self.recent.front().is_some_and(|first| first.first_offset <= offset) {
             let n = self.recent.partition_point(|b| b.last_offset < offset);
             return Ok(self.recent.get(n).copied());
-        }
-        if let Some(hole) = self.locate_hole(offset) {
-            return Ok(Some(hole));
         }
         let found = self.locate_header(offset, disk)?;
         Ok(found.map(|(position, header)| BatchPosition::new(position, &header)))

@@ -134,3 +134,16 @@ fn gap_that_a_fetch_has_recorded_outlasts_an_outdated_checkpoint_and_a_truncatio
     assert_eq!(replica.log.log_end(), 6);
     assert_eq!(replica.log.state().damage.missed.offsets(), Some(4..6));
 }
+
+#[test]
+fn truncation_in_a_hole_of_the_latest_batches_removes_the_whole_hole() {
+    let mut replica = Replica::new(&History::plain(4), config());
+    replica.flip(2, 100);
+    replica.flip(4, 100);
+    replica.scrub();
+    assert_eq!(replica.damaged(), [(2..6, RepairState::Pending)]);
+
+    truncate_to(&mut replica.log, 4, NOW).unwrap();
+    assert_eq!(replica.log.log_end(), 2);
+    assert_eq!(replica.scrub(), 0);
+}

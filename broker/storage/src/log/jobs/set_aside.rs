@@ -95,18 +95,24 @@ fn write_cut(log: &mut Log, scope: &Scope, note: Note) -> io::Result<Prepared> {
     let mut first_moved = scope.whole.start;
     if let Some(position) = scope.tail_position {
         let index = scope.whole.start - 1;
-        let segment = &log.state().segments[index];
-        let name = file_name(segment.base_offset, ".log");
-        let copied = choose_part(segment.size(), position, &unfinished)?;
+        let name = file_name(log.state().segments[index].base_offset, ".log");
+
+        // The file may have been removed or shortened while the broker ran. Only its remains can be kept.
+        let size = log.measure_data(index)?;
+        if size < position {
+            return Err(io::Error::other(format!("{name} has lost records before the cut")));
+        }
+
+        let copied = choose_part(size, position, &unfinished)?;
         file::require_space(log.dir(), copied.end - copied.start + CUT_OVERHEAD_BYTES)?;
 
         // If the part that stays is copied, the truncation exchanges the two files. The original then moves into the cut.
-        let is_head_copied = copied.end < segment.size();
+        let is_head_copied = copied.end < size;
         if is_head_copied {
             prepared.head = Some(prepared.dir.join(&name));
             first_moved -= 1;
         }
-        prepared.bytes += segment.size() - position;
+        prepared.bytes += size - position;
         log.copy_bytes(index, copied, &unfinished.join(&name))?;
         written.push(unfinished.join(name));
     }

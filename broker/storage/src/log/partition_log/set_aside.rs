@@ -189,6 +189,13 @@ impl Log {
         !self.set_aside.is_off
     }
 
+    /// Returns the number of a segment's bytes that its file still has.
+    pub(in crate::log) fn measure_data(&mut self, index: usize) -> io::Result<u64> {
+        let segment = &mut self.state.segments[index];
+        let file_len = segment.handle()?.metadata()?.len();
+        Ok(file_len.min(segment.size()))
+    }
+
     /// Copies bytes of a segment into a new file.
     pub(in crate::log) fn copy_bytes(
         &mut self,

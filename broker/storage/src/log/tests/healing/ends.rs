@@ -147,3 +147,53 @@ fn truncation_in_a_hole_of_the_latest_batches_removes_the_whole_hole() {
     assert_eq!(replica.log.log_end(), 2);
     assert_eq!(replica.scrub(), 0);
 }
+
+/// Returns the bytes of the data files in a folder.
+fn data_bytes(dir: &Path) -> u64 {
+    let names = file::list(dir, false).unwrap().into_iter().filter(|name| name.ends_with(".log"));
+    names.map(|name| dir.join(name).metadata().unwrap().len()).sum()
+}
+
+#[test]
+fn truncation_in_a_file_that_has_shrunk_keeps_its_remains_and_heals() {
+    let history = History::plain(20);
+    let [mut peer, whole] = pair(&history);
+    let batch_bytes = history.batches[0].len() as u64;
+    let last = whole.log.state().segments.active_index();
+
+    for index in [1, last] {
+        let offsets = whole.base_of(index)..whole.log.state().end_of_segment(index);
+        for remains in [None, Some(0), Some(batch_bytes), Some(batch_bytes + 70)] {
+            for (offset, is_inspected) in offsets.clone().flat_map(|at| [(at, false), (at, true)]) {
+                let case = (index, remains, offset, is_inspected);
+                let mut replica = Replica::new(&history, config());
+                let data = OpenOptions::new().write(true).open(replica.path(index, ".log"));
+                match remains {
+                    Some(len) => data.unwrap().set_len(len).unwrap(),
+                    None => replica.remove_segment(index),
+                }
+                replica.log.state_mut().segments[index].close_handles();
+                let bytes = data_bytes(replica.dir.path());
+                if is_inspected {
+                    replica.scrub();
+                }
+
+                let mut truncated = truncate_to(&mut replica.log, offset, NOW);
+                if let Err(LogError::Missing { .. }) = truncated {
+                    inspect_suspects(&mut replica.log);
+                    truncated = truncate_to(&mut replica.log, offset, NOW);
+                }
+                assert!(truncated.is_ok(), "{case:?}: {truncated:?}");
+
+                let cuts = set_aside::list(replica.dir.path()).unwrap();
+                let kept = data_bytes(replica.dir.path()) + data_bytes(&cuts[0].path);
+                assert_eq!(kept, bytes, "{case:?}");
+
+                replica.catch_up(&history);
+                replica.scrub();
+                replica.heal(&mut [&mut peer]);
+                assert_eq!(replica.rows(), peer.rows(), "{case:?}");
+            }
+        }
+    }
+}

@@ -18,6 +18,7 @@ use proto::records::Batches;
 
 use super::compaction::DAY;
 use super::facts::Entry;
+use super::groups::OFFSETS;
 use super::plan::{MS, SECOND};
 use super::replication::bytes_of;
 use super::rot::{Rotten, batches_before_damage, next_damage, segments_in};
@@ -217,6 +218,14 @@ impl World {
         let limits = &self.plan.limits;
         let is_data = &*partition.topic == self.plan.topic;
         let retention_ms = self.plan.retention_ms.filter(|_| is_data);
+
+        // A consumer group's changes are tombstones, which have to last for a real minute until its next whole record.
+        let has_group_changes = &*partition.topic == OFFSETS && self.plan.subscribers > 0;
+        let delete_retention_ms = match has_group_changes {
+            true => LogConfig::default().delete_retention_ms,
+            false => (DAY / MS) as i64,
+        };
+
         LogConfig {
             segment_bytes: limits.segment_bytes,
             segment_ms: limits.segment_ms,
@@ -230,7 +239,7 @@ impl World {
             min_insync_replicas: limits.min_insync_replicas.min(self.replicas_of(partition)),
             compact: self.plan.is_compacted(partition),
             delete: !self.plan.is_compacted(partition),
-            delete_retention_ms: (DAY / MS) as i64,
+            delete_retention_ms,
             min_cleanable_ratio: 0.01,
             ..LogConfig::default()
         }

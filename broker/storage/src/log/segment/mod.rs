@@ -544,9 +544,12 @@ impl Segment {
     ) -> Result<i64, ScanError> {
         self.check_index_before_cut(offset)?;
         let cut = self.locate(offset, Disk::Wait)?;
-        self.offsets.truncate_to(offset)?;
-        self.times.truncate_to(offset)?;
-        if !self.txns.truncate_to(offset)? {
+
+        // A hole goes as a whole, and may have had several batches before the offset.
+        let end = cut.map_or(offset, |cut| cut.first_offset.min(offset));
+        self.offsets.truncate_to(end)?;
+        self.times.truncate_to(end)?;
+        if !self.txns.truncate_to(end)? {
             self.distrust_aborts();
         }
 
@@ -561,11 +564,11 @@ impl Segment {
             self.rolling_timestamp = None;
         }
 
-        self.recent.retain(|b| b.last_offset < offset);
-        self.forget_damage_from(offset);
+        self.recent.retain(|b| b.last_offset < end);
+        self.forget_damage_from(end);
         self.bytes_since_index = 0;
         self.reload_newest_timestamp()?;
-        Ok(cut.map_or(offset, |cut| cut.first_offset.min(offset)))
+        Ok(end)
     }
 
     fn reload_newest_timestamp(&mut self) -> io::Result<()> {

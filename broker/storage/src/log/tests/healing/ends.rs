@@ -137,14 +137,29 @@ fn gap_that_a_fetch_has_recorded_outlasts_an_outdated_checkpoint_and_a_truncatio
 
 #[test]
 fn truncation_in_a_hole_of_the_latest_batches_removes_the_whole_hole() {
-    let mut replica = Replica::new(&History::plain(4), config());
-    replica.flip(2, 100);
-    replica.flip(4, 100);
+    let mut replica = Replica::new(&History::plain(6), config());
+    (2..10).step_by(2).for_each(|offset| replica.flip(offset, 100));
     replica.scrub();
-    assert_eq!(replica.damaged(), [(2..6, RepairState::Pending)]);
+    assert_eq!(replica.damaged(), [(2..10, RepairState::Pending)]);
 
-    truncate_to(&mut replica.log, 4, NOW).unwrap();
+    truncate_to(&mut replica.log, 8, NOW).unwrap();
     assert_eq!(replica.log.log_end(), 2);
+
+    // The new leader's batches lie at other positions, which neither the memory nor an index may confuse with the former ones.
+    let mut history = History::plain(1);
+    history.add_marker(7, true);
+    (0..2).for_each(|_| history.add_records(None));
+    let mut leader = Replica::new(&history, config());
+    append_fetched(&mut replica.log, &history.batches[1..].concat().into(), NOW).unwrap();
+    replica.log.set_high_watermark(history.end);
+
+    for offset in 0..history.end {
+        assert_eq!(replica.consume(offset).0, leader.consume(offset).0, "offset {offset}");
+    }
+
+    (0..2).for_each(|_| history.add_records(None));
+    replica.catch_up(&history);
+    replica.log.roll_for_limit(NOW).unwrap();
     assert_eq!(replica.scrub(), 0);
 }
 

@@ -96,6 +96,7 @@ fn write_cut(log: &mut Log, scope: &Scope, note: Note) -> io::Result<Prepared> {
     if let Some(position) = scope.tail_position {
         let index = scope.whole.start - 1;
         let name = file_name(log.state().segments[index].base_offset, ".log");
+        let data = log.dir().join(&name);
 
         // The file may have been removed or shortened while the broker ran. Only its remains can be kept.
         let size = log.measure_data(index)?;
@@ -103,7 +104,7 @@ fn write_cut(log: &mut Log, scope: &Scope, note: Note) -> io::Result<Prepared> {
             return Err(io::Error::other(format!("{name} has lost records before the cut")));
         }
 
-        let copied = choose_part(size, position, &unfinished)?;
+        let copied = choose_part(&data, size, position, &unfinished)?;
         file::require_space(log.dir(), copied.end - copied.start + CUT_OVERHEAD_BYTES)?;
 
         // If the part that stays is copied, the truncation exchanges the two files. The original then moves into the cut.
@@ -147,9 +148,11 @@ fn write_cut(log: &mut Log, scope: &Scope, note: Note) -> io::Result<Prepared> {
 }
 
 /// Returns the bytes of a segment to copy: those from `position` on, or those before it if that is cheaper.
-fn choose_part(size: u64, position: u64, dir: &Path) -> io::Result<Range<u64>> {
+fn choose_part(data: &Path, size: u64, position: u64, dir: &Path) -> io::Result<Range<u64>> {
     let is_head_cheaper = size - position > position.max(SMALL_TAIL_BYTES);
-    Ok(if is_head_cheaper && file::can_exchange(dir)? { 0..position } else { position..size })
+    // A removed file that is still open has its records, but no name to exchange.
+    let copies_head = is_head_cheaper && data.exists() && file::can_exchange(dir)?;
+    Ok(if copies_head { 0..position } else { position..size })
 }
 
 /// Removes the folder that an interrupted cut has left.

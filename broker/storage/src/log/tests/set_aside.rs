@@ -69,6 +69,14 @@ fn whole_segments_and_large_tails_are_not_copied() {
 }
 
 #[test]
+fn large_tail_of_a_removed_file_is_copied_from_its_descriptor() {
+    let (dir, mut log) = filled(5, 40_000);
+    std::fs::remove_file(dir.path().join(segment::file_name(0, ".log"))).unwrap();
+    truncate_to(&mut log, 1, NOW).unwrap();
+    assert_eq!(all_set_aside(dir.path()), [1, 2, 3, 4]);
+}
+
+#[test]
 fn full_truncation_keeps_only_records_from_the_new_start_on() {
     for (start, kept) in [(30, 0..0), (18, 0..0), (7, 7..18), (0, 3..18)] {
         let (dir, mut log) = filled(18, 100);

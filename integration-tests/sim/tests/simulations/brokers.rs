@@ -230,6 +230,14 @@ fn unread_mark_of_a_replaced_broker_is_an_expected_failure() {
     }
 }
 
+/// After a power cut of all brokers, ZooKeeper is older, and the disk of the only replica in sync is not mounted. So nothing
+/// shows that the other two were out of sync, and one of them leads.
+#[test]
+fn missing_log_next_to_an_older_zookeeper_is_an_expected_failure() {
+    let failure = World::new(Plan::random(1_799_069_956_886)).run().expect_err("a known limit");
+    assert_eq!(failure.property, "SurvivorsStay", "{failure}");
+}
+
 /// Every event of a run, as it is printed, in other processes.
 #[test]
 fn the_same_seed_is_the_same_run_to_the_byte() {

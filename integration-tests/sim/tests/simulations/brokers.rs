@@ -223,7 +223,7 @@ fn two_damages_of_one_epoch_are_an_expected_failure() {
 /// controller, its lone partitions lack a leader for one write. `new_registration_leads_to_no_unclean_election` shows the rest.
 #[test]
 fn unread_mark_of_a_replaced_broker_is_an_expected_failure() {
-    for seed in [1_798_948_552_989, 1_798_995_044_816] {
+    for seed in [1_798_948_552_989, 1_798_995_044_816, 1_799_070_741_146] {
         let failure = World::new(Plan::random(seed)).run().expect_err("a known limit");
         assert_eq!(failure.property, "LastReplicaKeepsLeading", "{failure}");
         assert!(failure.what.contains("loses its leader, broker 1"), "{failure}");

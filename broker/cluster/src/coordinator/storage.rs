@@ -78,7 +78,8 @@ impl<M: Machine> Loader<M> {
                         is_wanted
                     });
 
-                    if was_wanted {
+                    // A stop is no failure, and the next leader loads the partition.
+                    if was_wanted && !matches!(e, LoadError::Gone) {
                         error!(
                             "Error loading {} from {}-{partition}: {e}; what belongs there has no coordinator",
                             M::CONTENT,

@@ -1,13 +1,15 @@
 //! Committed offsets go to the offsets topic and come back from it.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
+use broker_cluster::coordinator::Machine;
 use broker_cluster::coordinator::storage::{Loader, follow_partition_count};
 use broker_cluster::group::Groups;
 use broker_cluster::group::coordinator::GroupCoordinator;
 use broker_cluster::group::driver::start as start_groups;
 use broker_cluster::replication::replica_manager::LeadershipListener;
-use broker_common::ids::LeaderEpoch;
+use broker_common::ids::{BrokerEpoch, LeaderEpoch};
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use proto::kafka::ErrorCode;
@@ -15,6 +17,7 @@ use proto::kafka::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use proto::kafka::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
+use tracing::{Event, Level, Metadata, Subscriber, span};
 
 use super::support::{Client, Server, TEST_TIMEOUT, minutes_ago, start, start_with, wait_until};
 
@@ -105,6 +108,45 @@ async fn commits_outlive_the_coordinator() {
     assert_eq!(fetch(&mut client).await.0, ErrorCode::NOT_COORDINATOR);
     lead(&server, &groups, 4).await;
     assert_eq!(fetch(&mut client).await, (ErrorCode::NONE, 7));
+}
+
+/// Counts the errors that are logged.
+struct ErrorCounter(Arc<AtomicUsize>);
+
+impl Subscriber for ErrorCounter {
+    fn enabled(&self, _: &Metadata<'_>) -> bool {
+        true
+    }
+
+    fn event(&self, event: &Event<'_>) {
+        let is_error = *event.metadata().level() == Level::ERROR;
+        self.0.fetch_add(usize::from(is_error), Ordering::AcqRel);
+    }
+
+    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
+        span::Id::from_u64(1)
+    }
+
+    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
+    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
+    fn enter(&self, _: &span::Id) {}
+    fn exit(&self, _: &span::Id) {}
+}
+
+#[tokio::test]
+async fn stop_during_a_load_logs_no_error() {
+    let server = start();
+    let groups = coordinator(&server, true).await;
+    let loader = loader(&server, &groups);
+    let logs = server.logs;
+    tokio::task::spawn_blocking(move || logs.close(BrokerEpoch::NONE)).await.unwrap();
+
+    // The load runs on this test's thread.
+    let errors = Arc::new(AtomicUsize::new(0));
+    let _counting = tracing::subscriber::set_default(ErrorCounter(errors.clone()));
+    loader.leads(OFFSETS_TOPIC, 0, LeaderEpoch(3));
+    wait_until(async || groups.with_machine(|c, _| c.epoch_of(0)).is_none()).await;
+    assert_eq!(errors.load(Ordering::Acquire), 0);
 }
 
 /// A consumer commits asynchronously, and asks for its offsets on the same connection.

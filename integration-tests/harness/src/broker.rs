@@ -20,7 +20,7 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpStream};
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -50,14 +50,15 @@ pub const AS_KAFKA_3_9: &str = "new.group.protocols.enable=false";
 #[derive(Debug)]
 pub struct BrokerConfig {
     dir: PathBuf,
-    port: Port,
+    port: Arc<Port>,
     open_files: Option<u32>,
 }
 
 impl BrokerConfig {
     /// Writes `server.properties` of broker `id` into `dir`; later `lines` win.
     pub fn new(dir: &Path, id: i32, zookeeper: &str, lines: &[&str]) -> Self {
-        let port = Port::reserve();
+        // A killed broker stays registered until its session ends.
+        let port = Port::reserve_lasting();
         let mut text = format!(
             "broker.id={id}\nlisteners=PLAINTEXT://127.0.0.1:{}\nlog.dirs={}\n\
              zookeeper.connect={zookeeper}\noffsets.topic.replication.factor=1\n\

@@ -2,10 +2,17 @@
 //! test nor an outgoing connection gets the number, while a server that sets `SO_REUSEADDR` (Java's
 //! and tokio's do) can still listen on it, again and again.
 
+use std::collections::VecDeque;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::net::TcpSocket;
+
+/// The number of lasting ports that one process keeps. Each takes a descriptor.
+const MAX_LASTING_PORTS: usize = 64;
+
+static LASTING_PORTS: Mutex<VecDeque<Arc<Port>>> = Mutex::new(VecDeque::new());
 
 /// A reserved port on 127.0.0.1 or another address of this machine, free again when dropped.
 #[derive(Debug)]
@@ -20,6 +27,15 @@ impl Port {
     pub fn reserve() -> Self {
         let mut port = Self::reserve_on(Ipv4Addr::UNSPECIFIED.into());
         port.addr.set_ip(Ipv4Addr::LOCALHOST.into());
+        port
+    }
+
+    /// Reserves a port that outlasts its owner. Others may still call a dead server there, and must not reach another test's.
+    pub fn reserve_lasting() -> Arc<Self> {
+        let port = Arc::new(Self::reserve());
+        let mut lasting = LASTING_PORTS.lock().unwrap_or_else(PoisonError::into_inner);
+        lasting.push_front(port.clone());
+        lasting.truncate(MAX_LASTING_PORTS);
         port
     }
 

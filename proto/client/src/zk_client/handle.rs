@@ -84,7 +84,7 @@ impl ClientConfig {
 #[derive(Debug, Clone)]
 pub struct ZkClient {
     calls: Calls,
-    commands: mpsc::Sender<Command>,
+    pub(super) commands: mpsc::Sender<Command>,
     status: watch::Receiver<Status>,
     latency: Arc<Latency>,
     reach: Arc<ConnectHistory>,

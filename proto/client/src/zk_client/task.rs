@@ -293,12 +293,13 @@ impl Task {
             self.handle_wakeup(woken);
         }
 
-        // Commands that came too late are refused by the machine like any others.
+        // Commands that came too late are refused by the machine like any others. A caller that has reserved its place in the
+        // queue can still send after the close, and only `recv` waits for it.
         self.commands.close();
-        while let Ok(command) = self.commands.try_recv() {
+        while let Some(command) = self.commands.recv().await {
             self.handle_command(command);
+            self.apply_session_output();
         }
-        self.apply_session_output();
     }
 
     async fn wait(&mut self) -> Wakeup {
@@ -518,5 +519,29 @@ async fn wait_for(probe: &mut Option<Boxed<bool>>) -> bool {
     match probe {
         Some(probe) => probe.await,
         None => pending().await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::zk::client::call::Calls;
+
+    use super::*;
+    use crate::zk_client::{ClientConfig, ZkClient};
+
+    /// A caller on another thread reserves its place in the queue, and sends a moment later.
+    #[tokio::test]
+    async fn call_that_is_sent_while_the_session_ends_gets_its_answer() {
+        let config = ClientConfig::new("127.0.0.1:1", Duration::from_secs(1));
+        let (client, _events) = ZkClient::connect(config).unwrap();
+        let place = client.commands.reserve().await.unwrap();
+        client.close().await;
+        client.commands.closed().await;
+
+        let (sender, answer) = oneshot::channel();
+        let request = Calls::default().sync("/").unwrap().request;
+        place.send(Command::Call { request, answer: sender });
+        let answer = tokio::time::timeout(Duration::from_secs(20), answer).await;
+        assert_eq!(answer.expect("no answer").unwrap(), Err(ErrorCode::SessionExpired));
     }
 }

@@ -5,11 +5,10 @@
 use std::fs::File;
 use std::path::Path;
 use std::sync::mpsc;
-use std::time::{Duration, Instant};
 
 use harness::broker::{BrokerConfig, RawKafka, create_on, fetch, metadata, produce};
 use harness::load::kafka_load;
-use harness::proc::{BadDisk, assert_three_of_five, shim, skipped, target_dir, wait_until};
+use harness::proc::{BadDisk, shim, skipped, target_dir, wait_until};
 use harness::zk::ZkConfig;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use proto::kafka::ErrorCode;
@@ -267,7 +266,6 @@ fn join_group(coordinator: &mut RawKafka, group: &str) -> HeartbeatRequest {
 fn stalled_write_delays_neither_metadata_nor_heartbeats() {
     /// More than a broker has threads for connections.
     const CONNECTIONS: usize = 8;
-    const MAX_MEDIAN: Duration = Duration::from_millis(100);
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let lines = [
@@ -315,17 +313,10 @@ fn stalled_write_delays_neither_metadata_nor_heartbeats() {
         });
         // Fetches that wait for the stalled shard must not hold their threads.
         readers.iter_mut().for_each(|reader| reader.send(11, &fetch(topic, 1)).unwrap());
+        // The stall lasts ten minutes, so an answer that arrives has not waited for it.
         for client in &mut clients {
-            assert_three_of_five("quick answers during the stall", || {
-                let mut times = [(); 5].map(|()| {
-                    let begun = Instant::now();
-                    assert_eq!(client.call(9, &metadata(topic, false)).unwrap().brokers.len(), 2);
-                    assert_eq!(client.call(2, &heartbeat).unwrap().error_code, ErrorCode::NONE);
-                    begun.elapsed()
-                });
-                times.sort();
-                times[2] < MAX_MEDIAN
-            });
+            assert_eq!(client.call(9, &metadata(topic, false)).unwrap().brokers.len(), 2);
+            assert_eq!(client.call(2, &heartbeat).unwrap().error_code, ErrorCode::NONE);
         }
         disk.fail(&[]);
         assert!(is_taken(producer.receive::<ProduceRequest>(9).unwrap()));

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use harness::broker::{BrokerConfig, Client, RawKafka, create_on, produce};
-use harness::proc::{Port, Process, binary, wait_until};
+use harness::proc::{Port, Process, assert_three_of_five, binary, wait_until};
 use harness::zk::{ZkConfig, http_get};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::create_topics::CreatableTopicConfig;
@@ -330,14 +330,13 @@ fn browser_shows_curves_and_reasons_of_other_brokers() {
     browser.click("orders");
     browser.click("Records");
     wait_until("the form", || !browser.text("#selection").is_empty());
-    wait_until("the record", || {
-        let is_searched = browser.evaluate("location.search.includes('n42.')") == true;
-        let is_found = is_searched && browser.text("#records .value") == "n42.";
-        // A busy leader may have answered too late.
-        if !is_found && !browser.text("#records").is_empty() {
-            submit("#selection [name=search]", "n42.");
-        }
-        is_found
+    // The page gives a leader 5 s for its answer.
+    assert_three_of_five("the search for a record", || {
+        submit("#selection [name=search]", "n42.");
+        let is_loaded = "!window.isSent && document.readyState == 'complete'";
+        wait_until("the result", || browser.evaluate(is_loaded) == true);
+        assert_eq!(browser.evaluate("location.search.includes('n42.')"), true);
+        browser.text("#records .value") == "n42."
     });
     browser.emulate("setScriptExecutionDisabled", &json!({ "value": false }));
 

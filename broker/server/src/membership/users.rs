@@ -67,6 +67,6 @@ pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
 
     Some(format!(
         "{begin} ZooKeeper has no such user, or this broker may not read it (is its JAAS file named in KAFKA_OPTS?): brokers \
-         cannot connect to each other. If there is none, this makes it, with the password from sasl.jaas.config: {command}"
+         cannot connect to each other. If there is none, this command creates it with the password from sasl.jaas.config: {command}"
     ))
 }

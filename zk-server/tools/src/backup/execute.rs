@@ -3,7 +3,7 @@
 //! Data is written only to a znode whose ACL lets no further client read it. A notification of Kafka's brokers is in the same
 //! multi as its data, so an interrupted restore loses none.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use bytes::Bytes;
 use proto::zk::ErrorCode;
@@ -35,6 +35,30 @@ pub(super) async fn execute(zk: &ZkClient, past: &Past, plan: &Plan) -> Result<(
     set_acls(zk, past, pending).await
 }
 
+/// Returns the znodes that get an entry for `world` if this client has no login. See [`write_with_own_entry`].
+pub(super) fn find_opened_znodes<'a>(past: &Past, plan: &'a Plan) -> BTreeSet<&'a str> {
+    let parents = find_parents(plan);
+    let created = plan.create.iter().filter(|path| parents.contains(path.as_str()));
+    let created = created.map(|path| (path, perms::CREATE | perms::DELETE));
+
+    let with_other_acl: HashSet<&String> = plan.set_acl.iter().map(|(path, _)| path).collect();
+    let overwritten = plan.set_data.iter().filter(|(path, _)| with_other_acl.contains(path));
+    let overwritten = overwritten.map(|(path, _)| (path, perms::WRITE));
+
+    let is_opened = |(path, rights): &(&String, i32)| {
+        past.get(path).is_some_and(|node| {
+            is_allowed_to_world(&node.acl, perms::READ) && !is_allowed_to_world(&node.acl, *rights)
+        })
+    };
+    created.chain(overwritten).filter(is_opened).map(|(path, _)| path.as_str()).collect()
+}
+
+/// Returns the znodes in which the restore creates or deletes children.
+fn find_parents(plan: &Plan) -> HashSet<&str> {
+    let counted = plan.raise_counter.iter().map(|raise| &*raise.path);
+    plan.create.iter().map(|path| parent(path)).chain(counted).collect()
+}
+
 async fn create_znodes<'a>(
     zk: &ZkClient,
     past: &Past,
@@ -43,9 +67,7 @@ async fn create_znodes<'a>(
 ) -> Result<(), Error> {
     let created = plan.create.len() as u64;
     let _step = progress::begin("Creating", Some(created), Unit::Items("znodes"));
-    let counted = plan.raise_counter.iter().map(|raise| &*raise.path);
-    let parents = plan.create.iter().map(|path| parent(path));
-    let parents: HashSet<&str> = parents.chain(counted).collect();
+    let parents = find_parents(plan);
 
     let mut batch = Batch::new(zk);
     for path in &plan.create {

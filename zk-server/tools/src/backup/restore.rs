@@ -8,7 +8,7 @@ use proto_runtime::process::progress;
 
 use super::arguments::Options;
 use super::error::ToolError;
-use super::execute::execute;
+use super::execute::{execute, find_opened_znodes};
 use super::plan::Plan;
 use super::server::Server;
 use crate::backup::files::{Counters, Folders, Moment, Past, is_within};
@@ -45,6 +45,7 @@ pub(super) fn run(
     runtime.block_on(async {
         let server = config.connect.clone();
         let timeout = config.session_timeout;
+        let has_login = !logins.is_empty() || config.login.is_some() || config.kerberos.is_some();
         let (zk, _events) = ZkClient::connect(config)?;
         if let Err(error) = zk.wait_connected(timeout).await {
             let attempts = zk.reach().describe_failures();
@@ -56,7 +57,7 @@ pub(super) fn run(
         }
 
         out!("Restore of {root} at {} into {server}:", past.describe());
-        let done = restore(&zk, past, counters.as_ref(), root, options).await;
+        let done = restore(&zk, past, counters.as_ref(), root, options, has_login).await;
         zk.close().await;
         done
     })
@@ -120,6 +121,7 @@ async fn restore(
     counters: Option<&Counters<'_>>,
     root: &str,
     options: &Options,
+    has_login: bool,
 ) -> Result<(), ToolError> {
     let planned = Plan::compare(zk, past, counters, root).await;
     let plan = planned
@@ -127,6 +129,15 @@ async fn restore(
     plan.print();
     if plan.is_root_refused {
         return Err(ToolError::BrokerZnodes(root.to_owned()));
+    }
+
+    let opened = find_opened_znodes(past, &plan);
+    if let (Some(first), false) = (opened.first(), has_login) {
+        err!(
+            "Warning: without a login, the restore lets every client change read-only znodes such as {} and their ACLs until it \
+             ends. To keep them closed, add --auth-file with a line digest USER:PASSWORD. Any user and password will do.",
+            proto::escape::line(first)
+        );
     }
 
     let steps = plan.steps();

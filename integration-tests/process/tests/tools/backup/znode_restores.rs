@@ -89,6 +89,35 @@ fn znode_gets_its_acl_before_its_data() {
 }
 
 #[test]
+fn plan_without_a_login_names_the_znodes_that_it_opens() {
+    let mut setup = Setup::new();
+    for path in ["/open", "/open/child", "/public", "/public/child"] {
+        create(&mut setup.client, path, b"", Acl::OPEN, 0);
+    }
+    let readers = Acl::new(perms::READ, Id::new("world", "anyone"));
+    set_acl(&mut setup.client, "/public", vec![readers, OWNER]);
+    let wanted = content(&mut setup.client, "/public");
+    setup.back_up();
+    for path in ["/open/child", "/open", "/public/child", "/public"] {
+        delete(&mut setup.client, path);
+    }
+
+    assert_eq!(setup.restore("/open", &[]).stderr, "");
+    let plan = setup.restore("/public", &[]);
+    assert!(
+        plan.stderr.contains("every client change read-only znodes such as /public "),
+        "{plan:?}"
+    );
+
+    // The advice holds for a user whom no ACL names.
+    fs::write(setup.dir.path().join("logins"), "digest any:password").unwrap();
+    let restored = setup.restore_with_login("/public");
+    assert!(!restored.stderr.contains("Warning"), "{restored:?}");
+    restored.success();
+    assert_eq!(content(&mut setup.client, "/public"), wanted);
+}
+
+#[test]
 fn restore_overwrites_no_change_that_is_newer_than_its_plan() {
     let mut setup = Setup::new();
     // The plan is longer than a pipe, so the restore waits until the test has read it.

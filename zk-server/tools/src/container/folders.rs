@@ -1,5 +1,6 @@
 //! The choice of `dataDir` and `dataLogDir`: existing data decides, then the volumes.
 
+use proto::escape::shell_word;
 use proto_container::added_volume::{self, AfterDown, Relocation};
 use proto_container::mounts::Storage;
 use proto_container::{Host, Result, Settings, refuse};
@@ -50,6 +51,9 @@ pub(super) fn choose(
 ) -> Result<()> {
     let chosen = choose_folders(settings, host, family, notes)?;
     refuse_unused_volume(&chosen, settings, host, family)?;
+    if settings.get("dataLogDir") != chosen.logs.as_deref() {
+        check_storage_of_logs(&chosen, host, notes)?;
+    }
 
     match chosen.logs {
         Some(logs) => settings.set("dataLogDir", logs),
@@ -81,6 +85,48 @@ fn refuse_unused_volume(
     let logs = Relocation { variable: "ZOO_DATA_LOG_DIR", from: chosen.log_dir(), to };
     let data = Relocation { variable: "ZOO_DATA_DIR", from: &chosen.data, to: &fresh.data };
     Err(added_volume::describe(host, "version-2", &data, Some(&logs)))
+}
+
+/// Whether `compose down` would keep the snapshots and leave the logs behind.
+fn outlives_logs(host: &dyn Host, data: &str, logs: &str) -> bool {
+    host.is_on_volume(data) && AfterDown(host).loses(logs)
+}
+
+/// Whether a server of ours has run with these snapshots.
+fn has_run(host: &dyn Host, data: &str) -> bool {
+    host.exists(&format!("{data}/.why-history"))
+}
+
+/// Ends the first start on another image's data whose logs are on an anonymous volume. A later start only warns, because
+/// released images have accepted such data.
+fn check_storage_of_logs(chosen: &Folders, host: &dyn Host, notes: &mut Vec<String>) -> Result<()> {
+    let data = chosen.data.as_str();
+    let logs = chosen.log_dir();
+    // The server itself reports logs without snapshots, and logs in both folders.
+    let is_movable = has_data(host, data) && !has_files(host, data, "log.");
+    if !is_movable || !outlives_logs(host, data, logs) {
+        return Ok(());
+    }
+
+    // No server sees a partial copy, and a second run replaces no newer logs.
+    let from = shell_word(&format!("{logs}/version-2")).to_string();
+    let script = format!(
+        "cd {data} && ! ls version-2 | grep ^log && mkdir -p copied && cp -a {from}/log.* copied && sync && \
+         mv copied/log.* version-2 && rmdir copied && sync && mv {from} {from}.moved && sync && echo Moved",
+        data = shell_word(data)
+    );
+    let advice = format!(
+        "The transaction logs in {logs} are on an anonymous volume, which `compose down` leaves behind, and the snapshots in {data} \
+         lack the latest changes. To leave the logs there, set ZOO_DATA_LOG_DIR={logs}. To move them to your volume, stop this \
+         container and run the following command with its name and its image. When that has printed Moved, start the container \
+         again: docker run --rm --user 0 --volumes-from CONTAINER --entrypoint sh IMAGE -c {}",
+        shell_word(&script)
+    );
+    if !has_run(host, data) {
+        return refuse(advice);
+    }
+    notes.push(advice);
+    Ok(())
 }
 
 fn choose_folders(
@@ -184,12 +230,11 @@ fn choose_log_dir(
         return Ok(Some(logs));
     }
     if has_data(host, usual) || host.is_on_volume(usual) {
-        return Ok(Some(usual));
+        return Ok((!outlives_logs(host, data, usual)).then_some(usual));
     }
 
     // A server of ours may have had no write yet, and wurstmeister's image has one folder for both.
-    let has_no_logs =
-        host.exists(&format!("{data}/.why-history")) || data.starts_with("/opt/zookeeper");
+    let has_no_logs = has_run(host, data) || data.starts_with("/opt/zookeeper");
     if has_snapshots && !has_no_logs {
         let finding = format!("{data} has snapshots without transaction logs");
         // The former container may still have its logs in a volume that only Debezium's image declares.

@@ -126,13 +126,36 @@ fn existing_logs_are_found() {
         host.with_file("/d/version-2/snapshot.0", "")
     };
     for logs in ["/datalog", "/var/lib/zookeeper/log"] {
-        let host = host().with_file(&format!("{logs}/version-2/log.1"), "");
+        let host = host().with_volume(logs).with_file(&format!("{logs}/version-2/log.1"), "");
         assert_file("ZOO_DATA_DIR=/d", &host, &format!("dataLogDir={logs}"));
     }
     let host = host().with_file("/d/version-2/log.1", "");
     assert_file("ZOO_DATA_DIR=/d", &host, "!dataLogDir");
     let in_both = host.with_file("/datalog/version-2/log.1", "");
     assert_file("ZOO_DATA_DIR=/d", &in_both, "dataLogDir=/datalog");
+}
+
+#[test]
+fn logs_on_an_anonymous_volume_end_only_the_first_start() {
+    let confluent =
+        ("ZOOKEEPER_CLIENT_PORT=1", "/var/lib/zookeeper/data", "/var/lib/zookeeper/log");
+    for (lines, data, logs) in [("ZOO_MY_ID=1", "/data", "/datalog"), confluent] {
+        let snapshots =
+            || bare().with_volume(data).with_file(&format!("{data}/version-2/snapshot.0"), "");
+        let host = snapshots().with_file(&format!("{logs}/version-2/log.1"), "");
+        let sentence = refusal(lines, &host);
+        assert!(sentence.contains(&format!("logs in {logs} are on an anonymous")), "{sentence}");
+
+        let kept = format!("dataLogDir={logs}");
+        assert_file(&format!("{lines}\nZOO_DATA_LOG_DIR={logs}"), &host, &kept);
+        let restarted = host.with_file(&format!("{data}/.why-history"), "");
+        assert_file(lines, &restarted, &kept);
+        assert!(start(lines, &restarted).plan.notes.contains(&sentence));
+
+        // The former server has created its folder, and has had no write.
+        let unused = snapshots().with_file(&format!("{logs}/version-2"), "");
+        assert_file(lines, &unused, "!dataLogDir");
+    }
 }
 
 #[test]

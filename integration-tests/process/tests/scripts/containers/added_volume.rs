@@ -1,4 +1,4 @@
-//! A volume that the owner adds to a container whose data are on an anonymous one.
+//! Data on an anonymous volume, next to a volume of the owner.
 
 use harness::proc::{run, wait_until};
 
@@ -58,4 +58,45 @@ fn advice_brings_the_records_to_the_added_volume() {
 fn advice_brings_the_transaction_logs_to_the_added_volume() {
     let volume = "added-znodes:/bitnami/zookeeper";
     follow_the_advice("localhost/zk-server", volume, "zkCli.sh create /kept", "zkCli.sh ls /");
+}
+
+#[test]
+fn advice_brings_logs_of_the_former_image_to_the_volume_of_the_snapshots() {
+    let Some(engine) = Engine::new() else { return };
+    let docker = engine.docker;
+    let try_shell = |line: &str| run(docker.command(&["sh", "-c", line]), b"");
+    let image = "localhost/zk-server";
+    let start = "docker run --pull=never --network=hosts -v only-snapshots:/data";
+    let ask = |name: &str, line: &str| {
+        let health = format!("docker exec {name} /opt/container/health");
+        wait_until("a healthy server", || try_shell(&health).status.success());
+        docker.shell(&format!("docker exec {name} zkCli.sh {line}"))
+    };
+
+    // The official image always logs to /datalog.
+    docker.shell(&format!("{start} --detach --name former -e ZOO_DATA_LOG_DIR=/datalog {image}"));
+    ask("former", "create /before");
+    docker.shell("docker stop former");
+
+    // A container that a released image has started keeps starting.
+    docker.shell(&format!("{start} --detach --name released --volumes-from former {image}"));
+    ask("released", "create /between");
+    docker.shell("docker stop released");
+
+    // Apache's server keeps no history.
+    docker.shell(&format!("{start} --rm --entrypoint rm {image} /data/.why-history"));
+    let refused = try_shell(&format!("{start} --name swapped --volumes-from former {image}"));
+    assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+    let (_, command) = refused.stderr.trim().split_once("start the container again: ").unwrap();
+    let command = command.replace("CONTAINER", "swapped").replace("IMAGE", image);
+    assert_eq!(docker.shell(&command), "Moved\n");
+
+    docker.shell("docker start swapped");
+    ask("swapped", "create /after");
+    docker.shell("docker stop swapped");
+    assert!(!try_shell(&command).status.success(), "the command has run twice");
+
+    docker.shell(&format!("{start} --detach --name after-down {image}"));
+    let listed = ask("after-down", "ls /");
+    assert!(listed.contains("[after, before, between, zookeeper]"), "{listed}");
 }

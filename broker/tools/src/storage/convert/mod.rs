@@ -1,12 +1,14 @@
 //! `kafka-storage convert`: turns a stopped node into an ordinary broker and an ordinary ZooKeeper server. Apache has no such
 //! command.
 //!
-//! `configs` derives their files, `quorum_data` moves the voter's data, and `locks` keeps a running node out.
+//! `configs` derives their files, `quorum_data` moves the voter's data, `lifetime` judges the target, and `locks` keeps a running
+//! node out.
 //!
 //! The first step marks the metadata directory, so the node no longer starts and its data no longer changes. The last step gives
 //! that directory to the ordinary broker. Each step between them can be repeated.
 
 mod configs;
+mod lifetime;
 mod locks;
 mod quorum_data;
 
@@ -22,10 +24,12 @@ use broker_common::node::storage::{
 use broker_common::node::{self, read_if_exists};
 use kafka_record_tools::errors::Failure;
 use kafka_record_tools::shared::argparse::Arguments;
-use nix::unistd::geteuid;
+use nix::unistd::{AccessFlags, access, geteuid};
+use proto::escape::shell_word;
 use proto_status::control::owner_of;
 
 use self::configs::{BROKER_FILE, Configs, ZOOKEEPER_FILE};
+use self::lifetime::Lifetime;
 use self::quorum_data::QuorumData;
 use super::{ALLOW_OPEN_ZOOKEEPER, EXECUTE, PEER_PORTS, TO, read_file, to_failure, to_settings};
 
@@ -65,7 +69,23 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let conversion = Conversion { folders, target, data, configs };
     conversion.check_target(begun.is_some())?;
 
+    // A node whose conversion has begun no longer starts, so that conversion may always finish.
+    let risk = conversion.describe_short_life()?;
+    if begun.is_none() {
+        if let Some(risk) = &risk {
+            return Err(Failure(format!(
+                "Nothing was changed, because {risk}: name a folder that lasts in --{TO}."
+            )));
+        }
+        conversion.check_permission()?;
+    }
+
     conversion.print_plan(&formatted.node);
+    if let Some(risk) = &risk {
+        println!(
+            "Warning: {risk}. Move it to a folder that lasts as soon as the node is converted, and correct dataDir in its zoo.cfg."
+        );
+    }
     if !arguments.has(EXECUTE) {
         println!("Nothing was changed. Add --execute to convert the node.");
         return Ok(());
@@ -135,7 +155,11 @@ fn resolve_target(
     begun: Option<&Path>,
 ) -> Result<PathBuf, Failure> {
     let refuse = |why: &dyn std::fmt::Display| Failure(format!("--{TO} {typed}: {why}"));
-    let target = real_path(Path::new(typed)).map_err(|error| refuse(&error))?;
+    let target = match begun {
+        // A boot may have removed the folders above it.
+        Some(begun) if begun == Path::new(typed) => begun.to_owned(),
+        _ => real_path(Path::new(typed)).map_err(|error| refuse(&error))?,
+    };
     if target.to_str().is_none_or(|text| text != proto::java::text::trim(text)) {
         return Err(refuse(&"a property file cannot name this folder"));
     }
@@ -189,6 +213,44 @@ impl Conversion {
             }
         }
         self.data.as_ref().map_or(Ok(()), |data| data.check(has_begun))
+    }
+
+    /// Returns a clause if the target may lose its files while a folder of the node keeps them.
+    fn describe_short_life(&self) -> Result<Option<String>, Failure> {
+        let target = Lifetime::inspect(&self.target);
+        for (folder, _) in &self.folders {
+            let own = Lifetime::inspect(&folder.canonicalize()?);
+            if let Some(why) = target.find_earlier_end(own) {
+                let target = self.target.display();
+                let folder = folder.display();
+                return Ok(Some(format!(
+                    "{target} {why}, and lasts less than the data in {folder}"
+                )));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Refuses a target that this user can neither create nor fill.
+    fn check_permission(&self) -> Result<(), Failure> {
+        let existing = self.target.ancestors().find(|folder| folder.exists());
+        let Some(Err(error)) = existing.map(|folder| access(folder, AccessFlags::W_OK)) else {
+            return Ok(());
+        };
+
+        let target = self.target.to_string_lossy();
+        let problem =
+            format!("Nothing was changed, because {target} cannot be written ({})", error.desc());
+        // A folder that exists may have files of others, so nobody is told to give it away.
+        Err(Failure(if self.target.exists() {
+            format!("{problem}: name a folder of this user in --{TO}.")
+        } else {
+            format!(
+                "{problem}: create it with sudo install -d -o {} {}",
+                geteuid(),
+                shell_word(&target)
+            )
+        }))
     }
 
     fn print_plan(&self, node: &Node) {

@@ -11,6 +11,7 @@ use harness::java_or_skip;
 use harness::peers::{Java, broker_count};
 use harness::proc::{Finished, Port, Process, binary, wait_until};
 use harness::zk::serves;
+use tempfile::TempDir;
 
 use super::quorum::{format_cluster, start_all};
 use super::storage::{ALICE, scram_lines, write_login};
@@ -309,4 +310,46 @@ fn conversion_replaces_nothing_and_needs_the_quorums_data() {
 
     fs::rename(node.quorum_dir(), dir.path().join("away")).unwrap();
     refuse(&target(&node), "ZooKeeper would begin empty");
+}
+
+/// Returns a folder that outlasts a boot, and one in memory.
+fn lasting_and_volatile_folders() -> (TempDir, TempDir) {
+    let lasting = tempfile::tempdir_in("/var/tmp").unwrap();
+    let volatile = tempfile::tempdir_in("/dev/shm").unwrap();
+    (lasting, volatile)
+}
+
+#[test]
+fn target_that_lasts_less_than_the_node_is_refused() {
+    let (dir, in_memory) = lasting_and_volatile_folders();
+    let node = stopped_node(dir.path());
+    let temporary = tempfile::tempdir_in("/tmp").unwrap();
+    let link = dir.path().join("link");
+    symlink(in_memory.path(), &link).unwrap();
+
+    for folder in [in_memory.path(), temporary.path(), &link] {
+        for options in [&[][..], &[EXECUTE]] {
+            let conversion = || convert_to(&node, &folder.join("converted"), options);
+            assert_refused(dir.path(), "lasts less than the data in", conversion);
+            assert!(!folder.join("converted").exists());
+        }
+    }
+
+    let _process = node.start();
+    assert_eq!(count_records(node.addr()), 1);
+}
+
+#[test]
+fn unfinished_conversion_finishes_in_a_folder_that_does_not_last() {
+    let (dir, in_memory) = lasting_and_volatile_folders();
+    let node = stopped_node(dir.path());
+    // A release that accepted any folder was interrupted after its first step, and a boot has emptied the memory.
+    let target = in_memory.path().join("gone/converted");
+    let file = node.log_dir().join("meta.properties");
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(&file, format!("{text}converted.to={}\n", target.display())).unwrap();
+
+    let output = convert_to(&node, &target, &[EXECUTE]).success();
+    assert!(output.contains("Warning: ") && output.contains("is in memory"), "{output}");
+    assert!(target.join("zookeeper/version-2").is_dir());
 }

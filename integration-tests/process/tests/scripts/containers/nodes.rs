@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use harness::proc::{run, wait_until};
+use harness::proc::{repo_root, run, skipped, wait_until};
 
 use super::engine::{Container, Engine, Service};
 use super::{
@@ -199,5 +199,55 @@ fn volume_of_another_kind_of_cluster_keeps_its_bytes_and_its_owner() {
         let refusal = read_refusal(&engine, &node);
         assert!(refusal.contains(sentence), "{refusal}");
         assert_eq!(describe(), before);
+    }
+}
+
+#[test]
+fn commands_of_the_manual_convert_a_node_onto_a_volume() {
+    let Some(engine) = Engine::new() else { return };
+    let file = engine.dir().join("compose.yaml");
+    let try_shell = |line: &str| {
+        let line =
+            format!("export COMPOSE_FILE={} COMPOSE_PROJECT_NAME=convert; {line}", file.display());
+        run(engine.docker.command(&["sh", "-c", &line]), b"")
+    };
+    if !try_shell("docker compose version").status.success() {
+        return skipped("no Docker Compose here (install its plug-in, or micromamba)");
+    }
+
+    let page = fs::read_to_string(repo_root().join("docs/reference/tools.md")).unwrap();
+    let find = |begin: &str| page.lines().map(str::trim).find(|it| it.starts_with(begin)).unwrap();
+    let write_service = |volumes: &str, command: &str| {
+        let service = "services:\n  kafka:\n    image: localhost/broker\n    hostname: box";
+        let volumes = format!("    volumes: [records:/var/lib/kafka/data, {volumes}]");
+        let declared = "volumes: {records: {}, converted: {}}";
+        fs::write(&file, format!("{service}\n{volumes}\n    {command}\n{declared}\n")).unwrap();
+    };
+    let topic = "--bootstrap-server localhost:9092 --topic t";
+    let exec = |line: &str| try_shell(&format!("docker compose exec kafka sh -c '{line}'"));
+    let start = || {
+        try_shell("docker compose up -d").success();
+        wait_until("the broker's port", || exec("nc -z localhost 9092").status.success());
+    };
+
+    write_service("", "");
+    start();
+    exec(&format!("echo kept | kafka-console-producer.sh {topic} --message-send-max-retries 100"))
+        .success();
+    try_shell(find("docker compose stop")).success();
+
+    let convert = find("docker compose run");
+    let refused = try_shell(convert);
+    assert!(refused.stderr.contains("ends with this container"), "{refused:?}");
+
+    write_service("converted:/home/appuser", "");
+    try_shell(convert).success();
+    write_service("converted:/home/appuser", find("command: "));
+    for _ in 0..2 {
+        start();
+        let read =
+            format!("kafka-console-consumer.sh {topic} --partition 0 --offset 0 --max-messages 1");
+        assert_eq!(exec(&read).success(), "kept\n");
+        try_shell("docker compose down").success();
     }
 }

@@ -623,7 +623,7 @@ async fn open_logs(
         LogManager::start(log_dirs, &settings, |topic| {
             let values = overrides.get(topic).map(|overrides| config.topic_config(overrides));
             let values = values.as_ref().unwrap_or(&config.topic_defaults);
-            LogConfig::from_topic(values, config.producer_id_expiration_ms.into())
+            LogConfig::from_topic(topic, values, config.producer_id_expiration_ms.into())
         })
     });
     opening.await.map_err(to_start_error)?.map_err(to_start_error)

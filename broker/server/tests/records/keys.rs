@@ -34,6 +34,16 @@ async fn log<T: Send + 'static>(
     done.await.unwrap().unwrap()
 }
 
+#[tokio::test]
+async fn changes_of_groups_outlast_a_short_retention_of_tombstones() {
+    for (configured_ms, kept_ms) in [(1000, 120_000), (600_000, 600_000)] {
+        let server = start_with(&format!("log.cleaner.delete.retention.ms={configured_ms}"));
+        let retention_ms = |topic| server.broker.log_config(topic).delete_retention_ms;
+        assert_eq!(retention_ms("__consumer_offsets"), kept_ms);
+        assert_eq!(retention_ms("t"), configured_ms);
+    }
+}
+
 /// Intervals and what is written after them.
 const CHECKPOINTS: [(&str, &str); 3] = [
     ("log.flush.offset.checkpoint.interval.ms", "recovery-point-offset-checkpoint"),

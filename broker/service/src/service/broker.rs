@@ -320,7 +320,7 @@ impl Broker {
         let unknown = self.stored_settings.describe_unknown(self.id, topic);
         let expiration_ms = self.config().producer_id_expiration_ms.into();
         let unserved_key = self.topic_overrides.load().get(topic).and_then(unserved_topic_key);
-        let of_topic = LogConfig::from_topic(&self.topic_config(topic), expiration_ms);
+        let of_topic = LogConfig::from_topic(topic, &self.topic_config(topic), expiration_ms);
         LogConfig { unknown, unserved_key, ..of_topic }
     }
 

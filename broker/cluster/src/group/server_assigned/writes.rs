@@ -26,7 +26,7 @@ const MAX_BYTES_PER_MS: usize = 1000;
 /// A group that has been quiet may write at once as much as the rate allows for this time.
 const BURST_MS: u64 = 1000;
 const RETRY_MS: u64 = 1000;
-/// Compaction removes changes after `delete.retention.ms`, and other programs read only whole records.
+/// Compaction removes changes after `delete.retention.ms`, whose floor is twice this time. Other programs read only whole records.
 const MAX_CHANGES_AGE_MS: u64 = 60_000;
 /// Bytes of a batch with changes, without them and the group's id.
 const FIXED_CHANGES_BYTES: usize = 90;

@@ -8,7 +8,12 @@ use std::sync::Arc;
 
 use broker_common::config::TopicConfig;
 use broker_common::ids::LeaderEpoch;
+use broker_common::names::OFFSETS_TOPIC;
 use proto::records::{Compression, Origin, TimestampType, Validator};
+
+/// The lowest `delete.retention.ms` of `__consumer_offsets`. A group's changes look like tombstones, and have to last until its
+/// next whole record, which follows within a minute.
+const MIN_OFFSETS_DELETE_RETENTION_MS: i64 = 120_000;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct LogConfig {
@@ -100,11 +105,11 @@ impl Default for LogConfig {
 }
 
 impl LogConfig {
-    /// The log's part of a topic's configuration.
-    pub fn from_topic(topic: &TopicConfig, producer_id_expiration_ms: i64) -> Self {
+    /// The log's part of the configuration of the topic `name`.
+    pub fn from_topic(name: &str, topic: &TopicConfig, producer_id_expiration_ms: i64) -> Self {
         let compression = match topic.compression_type.as_str() {
             "uncompressed" => Some(Compression::None),
-            name => Compression::from_name(name), // "producer" is none of them
+            codec => Compression::from_name(codec), // "producer" is none of them
         };
         let compression_level = match compression {
             // -1 is the codec's default
@@ -118,6 +123,9 @@ impl LogConfig {
         } else {
             TimestampType::CreateTime
         };
+        let min_delete_retention_ms =
+            if name == OFFSETS_TOPIC { MIN_OFFSETS_DELETE_RETENTION_MS } else { 0 };
+
         Self {
             segment_bytes: topic.segment_bytes as u64,
             segment_ms: topic.segment_ms,
@@ -132,7 +140,7 @@ impl LogConfig {
             file_delete_delay_ms: topic.file_delete_delay_ms,
             min_compaction_lag_ms: topic.min_compaction_lag_ms,
             max_compaction_lag_ms: topic.max_compaction_lag_ms,
-            delete_retention_ms: topic.delete_retention_ms,
+            delete_retention_ms: topic.delete_retention_ms.max(min_delete_retention_ms),
             min_cleanable_ratio: topic.min_cleanable_dirty_ratio,
             delete: topic.cleanup_delete,
             compact: topic.cleanup_compact,

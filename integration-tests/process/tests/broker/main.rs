@@ -58,6 +58,7 @@ mod slow_disk;
 mod start;
 mod strays;
 mod streams;
+mod synced_logs;
 mod three_machines;
 mod tls;
 mod tls_stores;

@@ -25,6 +25,8 @@ pub(crate) const ALL_FILES: [&str; 5] =
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 /// The boot in which the logs were last known whole: ours alone, and no file that Java looks at.
 const BOOT: &str = ".boot-id";
+/// An empty file that no other program removes. It shows that a log without a note of synced records has not earned one.
+const SYNC_NOTES: &str = "sync-notes";
 pub(in crate::log) const PARTITION_METADATA: &str = "partition.metadata";
 
 /// Offsets of partitions, as one of the checkpoint files of a log directory has them.
@@ -88,6 +90,17 @@ pub(crate) fn write_boot(dir: &Path, boot: &str) -> io::Result<()> {
 /// Deletes the boot id, so that the next start assumes lost records.
 pub(crate) fn forget_boot(dir: &Path) -> io::Result<()> {
     file::remove_if_exists(&dir.join(BOOT)).map(|_| ())
+}
+
+/// Whether a broker that notes its synced logs has run in this log directory.
+pub(crate) fn has_sync_notes(dir: &Path) -> bool {
+    // If that is unknown, a log needs its note.
+    dir.join(SYNC_NOTES).try_exists().unwrap_or(true)
+}
+
+/// Marks a log directory for [`has_sync_notes`]. The caller syncs the directory.
+pub(crate) fn begin_sync_notes(dir: &Path) -> io::Result<()> {
+    file::write_plain(&dir.join(SYNC_NOTES), b"")
 }
 
 pub(crate) fn write_clean_shutdown(dir: &Path, broker_epoch: BrokerEpoch) -> io::Result<()> {

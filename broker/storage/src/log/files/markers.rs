@@ -1,4 +1,5 @@
-//! Empty files in a log's folder whose names store offsets. They need no free block, and Apache's broker ignores them.
+//! Empty files in a log's folder whose names store offsets. They need no free block. Apache's broker removes the last one, and
+//! ignores the others.
 //!
 //! | name | the folder is synced | if the change fails |
 //! | --- | --- | --- |
@@ -9,6 +10,7 @@
 //! | `missed-from-N` | when the file is created | The follower does not append the batches. |
 //! | `purged-below-N` | by the next flush or compaction, or before a hold is given up | After a restart, an older copy of a follower may stay unnoticed. |
 //! | `unconfirmed-from-N` | by the restore, and after the removal | The replica neither leads nor fetches. |
+//! | `*.synced.deleted` | by the next flush, and after the removal | After a power cut, an election waits longer. A failed removal stops the log. |
 
 use std::io;
 use std::ops::Range;
@@ -17,6 +19,9 @@ use std::path::{Path, PathBuf};
 use broker_common::names::UNCONFIRMED_FROM;
 
 use super::file;
+
+/// The name of [`Marker::Synced`]. Other programs take it for the file of a deleted segment.
+pub(in crate::log) const SYNC_NOTE: &str = "00000000000000000000.synced.deleted";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::log) enum Marker {
@@ -36,6 +41,8 @@ pub(in crate::log) enum Marker {
     PurgedBelow(i64),
     /// From this offset on, a restored log may differ from the other replicas.
     UnconfirmedFrom(i64),
+    /// The log has been whole, and has synced each write since.
+    Synced,
 }
 
 impl Marker {
@@ -45,6 +52,10 @@ impl Marker {
     }
 
     fn parse(name: &str) -> Option<Self> {
+        if name == SYNC_NOTE {
+            return Some(Self::Synced);
+        }
+
         let (kind, numbers) = name.split_at(name.find(|one: char| one.is_ascii_digit())?);
         let offset = || numbers.parse().ok();
         let offsets = || {
@@ -75,6 +86,7 @@ impl Marker {
             Self::UnconfirmedFrom(offset) => format!("{UNCONFIRMED_FROM}{offset}"),
             Self::Unread(Range { start, end }) => format!("unread-offsets-{start}-{end}"),
             Self::Unindexed(Range { start, end }) => format!("unindexed-offsets-{start}-{end}"),
+            Self::Synced => SYNC_NOTE.to_owned(),
         })
     }
 }
@@ -98,7 +110,10 @@ pub(in crate::log) fn replace(
     }
 
     let needs_sync = match new {
-        Marker::LogStart(_) | Marker::DamagedSegment(_) | Marker::PurgedBelow(_) => false,
+        Marker::LogStart(_)
+        | Marker::DamagedSegment(_)
+        | Marker::PurgedBelow(_)
+        | Marker::Synced => false,
         Marker::SharedStart(_) => !is_renamed,
         Marker::Unread(_)
         | Marker::Unindexed(_)

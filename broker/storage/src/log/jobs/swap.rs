@@ -7,6 +7,7 @@ use broker_common::set_aside::DAMAGED;
 
 use crate::log::files::checkpoint::PARTITION_METADATA;
 use crate::log::files::file::{self, Disk};
+use crate::log::files::markers::SYNC_NOTE;
 use crate::log::segment::damaged_path;
 use crate::log::segment::names::base_offset_of;
 use crate::log::segment::scan::{ScanError, Scanner};
@@ -17,10 +18,10 @@ fn with_suffix_removed(path: &Path, suffix: &str) -> PathBuf {
     PathBuf::from(name.strip_suffix(suffix).unwrap_or(&name))
 }
 
-/// Whether a broker gives this name to a file in the folder of a log.
+/// Whether a broker gives this name to a file of a segment, or to a temporary file in the folder of a log.
 fn is_own(name: &str) -> bool {
     let whole_files = [epoch::FILE, PARTITION_METADATA];
-    name.find('.') == Some(20) && base_offset_of(name).is_some()
+    name.find('.') == Some(20) && base_offset_of(name).is_some() && name != SYNC_NOTE
         || name.strip_suffix(".tmp").is_some_and(|stem| whole_files.contains(&stem))
 }
 
@@ -94,7 +95,9 @@ fn remove_replaced_segments(dir: &Path, names: &[String], swap_bases: &[i64]) ->
         are_whole &= is_whole;
     }
 
-    for name in names.iter().filter(|name| !name.ends_with(".swap") && !name.ends_with(DAMAGED)) {
+    let stays =
+        |name: &str| name.ends_with(".swap") || name.ends_with(DAMAGED) || name == SYNC_NOTE;
+    for name in names.iter().filter(|name| !stays(name)) {
         let Some(base) = base_offset_of(name).filter(|base| (*first..end).contains(base)) else {
             continue;
         };

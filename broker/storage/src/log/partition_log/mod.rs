@@ -24,6 +24,7 @@ mod retention;
 pub(super) mod set_aside;
 mod sole_isr;
 mod start;
+mod sync_note;
 pub(super) mod truncate;
 
 use std::io;
@@ -49,6 +50,7 @@ use full_disk::FreeSpace;
 use restored::Unconfirmed;
 use set_aside::SetAsideState;
 use sole_isr::SoleIsr;
+use sync_note::SyncNote;
 
 /// The offsets of a partition that others ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -74,6 +76,7 @@ pub struct Log {
     /// Until the recovery point is here, each flush syncs the directory, because it may overtake the first one that does.
     dir_sync_end: i64,
     sole_isr: SoleIsr,
+    sync_note: SyncNote,
     unconfirmed: Option<Unconfirmed>,
     is_adopted: bool,
     /// The load has cut or hidden more than an interrupted write.
@@ -110,6 +113,7 @@ impl Log {
             last_flush_ms: now_ms,
             dir_sync_end: 0,
             sole_isr: SoleIsr::default(),
+            sync_note: SyncNote::default(),
             unconfirmed: None,
             is_adopted: false,
             has_lost_at_load: false,
@@ -431,6 +435,7 @@ impl Log {
         self.state.cleaned_to = other.state.cleaned_to;
         self.flush_times = other.flush_times.clone();
         self.sole_isr = other.sole_isr;
+        self.sync_note.was_whole = other.sync_note.was_whole;
         self.set_aside = other.set_aside;
         self.state.start.on_requested(other.state.start.requested());
         self.state.producers.count_as(&other.state.producers);

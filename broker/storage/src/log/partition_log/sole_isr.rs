@@ -47,12 +47,8 @@ impl Log {
     }
 
     /// After a power cut: the last leader epoch in which this broker is known to have lived, by a record or by the
-    /// checkpoint. Other replicas may be missing what it committed then. Returns -1 if no epoch is known. A log that syncs
-    /// each write has everything.
+    /// checkpoint. Other replicas may be missing what it committed then. Returns -1 if no epoch is known.
     pub fn last_active_epoch(&self) -> LeaderEpoch {
-        match self.state.config.flush_messages {
-            1 => LeaderEpoch::MAX,
-            _ => self.last_record_epoch().max(self.sole_isr_epoch()).unwrap_or(LeaderEpoch::NONE),
-        }
+        self.last_record_epoch().max(self.sole_isr_epoch()).unwrap_or(LeaderEpoch::NONE)
     }
 }

@@ -91,8 +91,48 @@ fn whether_a_log_has_everything_after_a_power_cut() {
     append(&mut log, &[vec![2]], NOW);
     log.mark_sole_isr(LeaderEpoch(6)).unwrap();
     assert_eq!(log.sole_isr_epoch(), Some(LeaderEpoch(5)));
-    let (_dir, log) = fresh(LogConfig { flush_messages: 1, ..config() });
-    assert_eq!(log.last_active_epoch(), LeaderEpoch::MAX);
+}
+
+#[test]
+fn log_counts_as_synced_once_it_was_whole_and_synced_under_a_key() {
+    let (dir, mut log) = fresh(config());
+    let is_noted = || dir.path().join("00000000000000000000.synced.deleted").exists();
+    append(&mut log, &[vec![1]], NOW);
+    log.flush(NOW).unwrap();
+    log.update_sync_note(true).unwrap();
+    assert!(!log.counts_as_synced() && !is_noted(), "it has not been whole");
+
+    append(&mut log, &[vec![2]], NOW);
+    log.note_whole();
+    log.update_sync_note(true).unwrap();
+    assert!(!log.counts_as_synced() && !is_noted(), "a record is not synced");
+    for job in log.take_flush_jobs() {
+        log.on_flush_done(job.ticket(), job.run(), NOW).unwrap();
+    }
+    log.update_sync_note(true).unwrap();
+    assert!(log.counts_as_synced() && is_noted());
+
+    // The note outlasts the removal of leftovers, and needs no second proof.
+    drop(log);
+    file::write_plain(&dir.path().join("00000000000000000000.log.deleted"), b"").unwrap();
+    let mut log = open_log(dir.path(), options(config())).unwrap();
+    log.update_sync_note(true).unwrap();
+    assert!(log.counts_as_synced() && is_noted());
+
+    log.update_sync_note(false).unwrap();
+    assert!(!log.counts_as_synced() && !is_noted());
+}
+
+#[test]
+fn excuse_for_a_missing_sync_note_ends_without_a_key() {
+    let (_dir, mut log) = fresh(config());
+    log.excuse_sync_note();
+    log.update_sync_note(true).unwrap();
+    assert!(log.counts_as_synced());
+
+    log.update_sync_note(false).unwrap();
+    log.update_sync_note(true).unwrap();
+    assert!(!log.counts_as_synced());
 }
 
 #[test]

@@ -135,6 +135,7 @@ impl Partition {
         self.record_idle_followers();
         // The log of a leader is the partition's history, whatever a restore has added.
         self.log.confirm_below(end)?;
+        self.log.note_whole();
 
         match &mut self.role {
             Role::Leader(leader) => {
@@ -173,10 +174,11 @@ impl Partition {
         Ok(())
     }
 
-    /// After a power cut: the last leader epoch in which this broker is known to have lived. If records count only once they
-    /// are on the disk, it has the records of every epoch.
+    /// After a power cut: the last leader epoch in which this broker is known to have lived. If records have counted only once
+    /// they were on the disk, it has the records of every epoch.
     pub fn last_active_epoch(&self) -> LeaderEpoch {
-        if self.context.syncs_first { LeaderEpoch::MAX } else { self.log.last_active_epoch() }
+        let is_synced = self.syncs_each_write() && self.log.counts_as_synced();
+        if is_synced { LeaderEpoch::MAX } else { self.log.last_active_epoch() }
     }
 
     pub fn become_follower(&mut self, assigned: &Assignment) {
@@ -421,6 +423,9 @@ impl Partition {
         let end = self.log.log_end();
         if first < end {
             self.log.note_stored(self.context.now_ms());
+        }
+        if high_watermark <= end {
+            self.log.note_whole();
         }
         // Records that were committed before they arrived show that this replica is catching up.
         if first < end.min(high_watermark) {

@@ -36,6 +36,17 @@ impl Partition {
         (self.context.syncs_first && has_unsynced()) || self.log.needs_sync_before(end)
     }
 
+    /// Returns whether `log.flush.before.ack` or `flush.messages=1` is in force.
+    pub(super) fn syncs_each_write(&self) -> bool {
+        self.context.syncs_first || self.log.config().flush_messages == 1
+    }
+
+    /// Lets the log's note of synced records follow the keys.
+    pub(in crate::shard) fn update_sync_note(&mut self) {
+        // A log that has failed says so itself.
+        let _ = self.log.update_sync_note(self.syncs_each_write());
+    }
+
     /// Where this replica ends for the high watermark.
     pub(in crate::shard) fn local_end_offset(&self) -> i64 {
         if self.needs_sync() { self.log.offsets().recovery_point } else { self.log.log_end() }

@@ -185,6 +185,7 @@ pub(in crate::shard) fn finish_operation(
     events: &std_mpsc::Sender<Event>,
     to_wake: &mut Vec<TopicPartition>,
 ) {
+    hosted.update_sync_note();
     report_failure(hosted, events);
     count_bytes_to_recover(hosted, events);
     hosted.publish_damage();

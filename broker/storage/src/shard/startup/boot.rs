@@ -21,7 +21,7 @@ pub const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 #[derive(Debug)]
 pub struct BootNotes {
-    /// directories without a note of this boot
+    /// directories without a note of this boot, or without the mark that their synced logs have notes
     due: Vec<PathBuf>,
     /// directories that have failed since
     pub(in crate::shard) failed: watch::Receiver<BTreeSet<PathBuf>>,
@@ -78,6 +78,8 @@ impl BootNotes {
             if !is_same_boot(dir)? {
                 unsynced.extend((!checkpoint::was_clean_shutdown(dir)).then(|| dir.to_owned()));
                 due.push(dir.to_owned());
+            } else if !checkpoint::has_sync_notes(dir) {
+                due.push(dir.to_owned());
             }
         }
         Ok(Self { due, failed: watch::channel(BTreeSet::new()).1, unsynced })
@@ -98,6 +100,8 @@ impl BootNotes {
         let due = self.due.iter().filter(|dir| !has_failed(dir));
         // one that cannot be written keeps none of the others from it
         due.map(|dir| {
+            // The note of the boot syncs the directory.
+            checkpoint::begin_sync_notes(dir)?;
             checkpoint::write_boot(dir, &current_note(dir))?;
             if has_failed(dir) { checkpoint::forget_boot(dir) } else { Ok(()) }
         })

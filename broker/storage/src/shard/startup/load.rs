@@ -46,6 +46,8 @@ pub(in crate::shard) struct Job {
     high_watermark: i64,
     cleaned_to: Option<i64>,
     sole_isr_epoch: Option<LeaderEpoch>,
+    /// No log directory has run under a broker that notes its synced logs.
+    predates_sync_notes: bool,
     clean: bool,
     whole: bool,
 }
@@ -67,6 +69,7 @@ impl Job {
             high_watermark: log_start,
             cleaned_to: None,
             sole_isr_epoch: None,
+            predates_sync_notes: false,
             clean: false,
             whole: false,
         }
@@ -131,6 +134,13 @@ fn find_jobs(dirs: &Dirs) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError
                 let text = format!("Error while loading log dir {}: {error}", dir.display());
                 take_dir_offline(dirs, dir, text)?;
             }
+        }
+    }
+
+    // One directory speaks for all, because an operator may have moved a folder to a new one.
+    if !dirs.log_dirs.paths().any(checkpoint::has_sync_notes) {
+        for job in &mut jobs {
+            job.predates_sync_notes = true;
         }
     }
 
@@ -307,6 +317,7 @@ impl DirCheckpoints {
                 .sole_isr_epochs
                 .get(&partition)
                 .map(|epoch| LeaderEpoch(*epoch as i32)),
+            predates_sync_notes: false,
             clean: self.clean,
             whole: self.whole,
             partition,
@@ -532,6 +543,10 @@ pub(in crate::shard) fn load_one(
     }
 
     log.set_sole_isr_epoch(job.sole_isr_epoch);
+    if job.predates_sync_notes {
+        log.excuse_sync_note();
+    }
+
     let description = format!(
         "{} with {} segments, log-start-offset {} and log-end-offset {}",
         job.partition,

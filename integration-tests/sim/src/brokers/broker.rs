@@ -183,6 +183,8 @@ impl World {
         let clock = Arc::new(AtomicU64::new(self.now / MS));
         let max_lag = Duration::from_millis(self.plan.max_lag_ms);
         let (node, limits) = (&mut self.nodes[index], &self.plan.limits);
+        let is_key_added = self.plan.adds_key_after_power_cut && node.volume.has_lost_power;
+        let syncs_first = self.plan.syncs_first() || is_key_added;
         node.lives += 1;
         let (id, life) = (id_of(index), node.lives);
         let shared = Shared::default();
@@ -214,7 +216,7 @@ impl World {
             task: Task::new(member.run()),
             session: 0,
             clock: clock.clone(),
-            shard: SimShard::new(max_lag, self.plan.syncs_first(), Clock::manual(clock)),
+            shard: SimShard::new(max_lag, syncs_first, Clock::manual(clock)),
             logs,
             settings: TopicSettings::new(),
             fence: Fence::new(id),

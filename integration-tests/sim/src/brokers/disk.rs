@@ -410,7 +410,7 @@ impl World {
 
     /// Producers wait for these, and the power may fail meanwhile.
     pub(super) fn begin_syncs(&mut self, node: usize) {
-        if !self.plan.flushes {
+        if !self.plan.flushes && !self.plan.adds_key_after_power_cut {
             return;
         }
         let Some(process) = self.at(node) else {

@@ -75,6 +75,8 @@ pub struct Plan {
     pub loses_topic_ids: bool,
     /// `flush.messages=1` or `log.flush.before.ack`: a power cut takes nothing that was acknowledged
     pub flushes: bool,
+    /// A start after a power cut adds `log.flush.before.ack`, and any other start removes it.
+    pub adds_key_after_power_cut: bool,
     pub limits: Limits,
     /// `zookeeper.session.timeout.ms`; `None`: the default
     pub session_ms: Option<u64>,
@@ -140,6 +142,7 @@ impl Plan {
             asks_epochs: rng.chance(25),
             loses_topic_ids: false,
             flushes: rng.chance(20),
+            adds_key_after_power_cut: false,
             limits: Limits::ordinary(&mut rng),
             // a run is shorter with a short session
             session_ms: Some(6000),

@@ -63,6 +63,19 @@ fn exercise(issue: &str, seeds: u64, events: &[&str], checks: &[&str]) {
 }
 
 #[test]
+fn key_for_syncs_that_comes_and_goes_breaks_nothing() {
+    let scenario = Scenario::find("KIP-966").unwrap();
+    let mut coverage = Coverage::default();
+    for seed in 0..SEEDS {
+        let plan = Plan { flushes: false, adds_key_after_power_cut: true, ..scenario.plan(seed) };
+        let mut world = World::new(plan);
+        world.run().unwrap_or_else(|failure| panic!("{failure}"));
+        coverage.add(&world.coverage);
+    }
+    assert!(coverage.happened.contains_key("power cut took records"), "{coverage}");
+}
+
+#[test]
 fn swapped_addresses_break_nothing() {
     let events = ["connection to another broker dropped", "request for another epoch sent again"];
     exercise("swapped-addresses", 2, &events, &["ObeysOwnOrders"]);

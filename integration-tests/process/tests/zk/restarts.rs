@@ -97,17 +97,51 @@ fn election_writes_a_snapshot_but_not_into_an_emptied_folder() {
 }
 
 #[test]
+fn returning_learner_writes_a_snapshot_only_after_three_logs() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::local(dir.path(), 3, 1);
+    (2..=3).for_each(|id| ensemble.start(id, Kind::Ours));
+    ensemble.wait_serving();
+
+    for learner in [1, 4] {
+        let data = ensemble.member_dir(learner).join("data");
+        ensemble.start(learner, Kind::Ours);
+        ensemble.wait_serving();
+        let first = list(&data, "snapshot.").len();
+        for restarts in 1..=7 {
+            ensemble.through(learner, |client| client.create(&format!("/{learner}-{restarts}"), 0));
+            ensemble.wait_level();
+            ensemble.stop(learner);
+            ensemble.start(learner, Kind::Ours);
+            ensemble.wait_serving();
+
+            let due = first + restarts / 3;
+            wait_until("the snapshot that is due", || list(&data, "snapshot.").len() >= due);
+            assert_eq!(list(&data, "snapshot.").len(), due, "after {restarts} restarts");
+        }
+    }
+}
+
+#[test]
 fn ensemble_serves_after_a_rollback_of_all_members() {
     for count in [2, 3] {
         let dir = tempfile::tempdir().unwrap();
         let mut ensemble = Ensemble::local(dir.path(), count, 0);
         roll_back(&mut ensemble, count);
+        let restored = Vec::from_iter(ensemble.ids().flat_map(|id| history(&ensemble, id)));
         let leader = ensemble.start_all(&vec![Kind::Ours; count]);
         ensemble.wait_log(leader, "votes with its files");
         for id in ensemble.ids() {
             assert!(has(&ensemble, id, "/orders") && !has(&ensemble, id, "/later"));
             wait_until("the doctor's note to go", || {
                 !ensemble.member_dir(id).join("data/.refused-data").exists()
+            });
+        }
+
+        for id in ensemble.ids() {
+            let data = ensemble.member_dir(id).join("data");
+            wait_until("a snapshot of the settled history", || {
+                list(&data, "snapshot.").iter().any(|path| !restored.contains(path))
             });
         }
 

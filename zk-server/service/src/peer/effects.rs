@@ -252,7 +252,11 @@ impl Peer {
         }
 
         let DatabaseOwner::Idle(database) = &mut self.db_owner else { return };
-        if let Some(order) = DiskOrder::first_snapshot(database) {
+        let order = match self.role {
+            Role::Leading(_) => DiskOrder::first_snapshot(database),
+            _ => DiskOrder::first_snapshot_of_learner(database),
+        };
+        if let Some(order) = order {
             self.is_snapshotting = true;
             self.send_disk_order(order, out);
         }

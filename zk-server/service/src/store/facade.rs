@@ -33,6 +33,8 @@ use crate::tree::txn::Record;
 
 /// Folder below `dataDir` and `dataLogDir` that holds the files.
 pub const VERSION_DIR: &str = "version-2";
+/// Number of logs after the last snapshot at which a learner that returns writes another one.
+const LOGS_PER_SNAPSHOT: usize = 3;
 
 #[derive(Debug, Clone)]
 pub struct StoreConfig {
@@ -102,8 +104,8 @@ enum Doubt {
     Absent,
     /// The files keep their sign of a loss, so that another start finds it again.
     Open,
-    /// The files have become the history of a new epoch. Their digests may differ until the next snapshot.
-    Settled,
+    /// The files have become the history of a new epoch. Their digests may differ until a snapshot has this zxid.
+    Settled(Zxid),
 }
 
 #[derive(Debug)]
@@ -257,6 +259,20 @@ impl Store {
         Ok(snapshot.zxid < trail.base() || !has_logs || self.log.is_detached())
     }
 
+    /// Whether a learner that returns has to write a snapshot. Each start begins a log, and operators' jobs keep only the newest
+    /// ones. A snapshot at each return would fill the disk of a member that restarts again and again.
+    pub(super) fn needs_snapshot(&self) -> Result<bool, StoreError> {
+        let Some(snapshot) = self.snapshots.list()?.pop() else { return Ok(true) };
+        if matches!(self.doubt, Doubt::Settled(zxid) if snapshot.zxid < zxid) {
+            return Ok(true);
+        }
+
+        let dir = &self.log_dir;
+        let entries = self.disk.list(dir).map_err(StoreError::io("list", dir))?;
+        let logs = names::sorted_by_zxid(dir, &entries, LOG);
+        Ok(logs.iter().filter(|log| log.zxid > snapshot.zxid).count() >= LOGS_PER_SNAPSHOT)
+    }
+
     /// Creates removed folders and their pairing again, and leaves an open log that was removed or replaced. Returns the files
     /// that it has written. All that was appended is synced.
     pub(super) fn reattach(&mut self, device: &dyn Disk) -> Result<Vec<PathBuf>, StoreError> {
@@ -383,7 +399,7 @@ impl Store {
     pub(super) fn settle_doubt(&mut self) -> Result<(), StoreError> {
         if self.is_in_doubt() {
             self.pairing.lower()?;
-            self.doubt = Doubt::Settled;
+            self.doubt = Doubt::Settled(self.trail.last());
             self.is_idle = false;
             self.update_pairing();
         }

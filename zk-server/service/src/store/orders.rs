@@ -53,7 +53,8 @@ pub enum DiskOrder {
     /// Write a snapshot in the background; answered by `SnapshotDone`.
     Snapshot(Image),
     /// As `Snapshot`, when serving begins. It has about `bytes`, and is left out if room is short or files were removed.
-    FirstSnapshot { image: Image, bytes: u64 },
+    /// A learner's is also left out while its files need none.
+    FirstSnapshot { image: Image, bytes: u64, is_of_learner: bool },
     /// Continue the files that are in doubt, instead of waiting for a refill. Has no answer.
     UseDoubtedFiles,
     /// Write a copy of the znodes that the next `SaveSnapshot` or `Truncate` takes away. Has no answer.
@@ -79,7 +80,15 @@ impl DiskOrder {
     /// only the newest files rely on that snapshot (Java: `ZooKeeperServer.loadData`).
     pub fn first_snapshot(database: &mut Database) -> Option<Self> {
         let image = database.take_unsaved_image()?;
-        Some(Self::FirstSnapshot { image, bytes: database.tree().snapshot_size() })
+        let bytes = database.tree().snapshot_size();
+        Some(Self::FirstSnapshot { image, bytes, is_of_learner: false })
+    }
+
+    /// Returns the order with which a learner begins to serve. Its state still counts as unsaved, because the files decide.
+    pub fn first_snapshot_of_learner(database: &Database) -> Option<Self> {
+        let image = database.is_ahead_of_snapshot().then(|| database.image())?;
+        let bytes = database.tree().snapshot_size();
+        Some(Self::FirstSnapshot { image, bytes, is_of_learner: true })
     }
 }
 
@@ -90,6 +99,7 @@ pub enum DiskDone {
     Logged {
         zxid: Zxid,
     },
+    /// `ok`: it is written, or the files need none.
     SnapshotDone {
         zxid: Zxid,
         ok: bool,
@@ -450,8 +460,13 @@ impl Worker {
                 let snapshots = self.store.snapshots().clone();
                 runner.start(Job::Snapshot { snapshots, image });
             }
-            DiskOrder::FirstSnapshot { image, bytes } => {
+            DiskOrder::FirstSnapshot { image, bytes, is_of_learner } => {
                 self.sync(runner, done)?;
+                if is_of_learner && matches!(self.store.needs_snapshot(), Ok(false)) {
+                    done.push(DiskDone::SnapshotDone { zxid: image.0.zxid(), ok: true });
+                    return Ok(());
+                }
+
                 let job = Job::Snapshot { snapshots: self.store.snapshots().clone(), image };
                 // An operator who has removed or replaced the files must not get the znodes back with the next election.
                 let has_files = matches!(self.store.has_lost_files(), Ok(false));

@@ -325,6 +325,11 @@ impl Database {
         self.is_ahead_of_snapshot = false;
     }
 
+    /// Whether transactions were applied after the last snapshot that was read or taken.
+    pub fn is_ahead_of_snapshot(&self) -> bool {
+        self.is_ahead_of_snapshot
+    }
+
     /// Returns the state for a snapshot, unless the last one has it. The counters continue, because they also roll the log.
     pub fn take_unsaved_image(&mut self) -> Option<Image> {
         std::mem::take(&mut self.is_ahead_of_snapshot).then(|| self.image())

@@ -106,6 +106,8 @@ pub enum Step {
     /// The operator copies the files of all voters, and later brings most of them back.
     BackUp,
     RollBack(Vec<[Folder; 2]>),
+    /// The operator copies the card of a follower, and starts both.
+    CopyCard,
     /// The server gets its own disks back.
     Return(usize),
     /// The operator empties a member that no quorum has refilled since its start.
@@ -195,6 +197,9 @@ impl Plan {
 impl World {
     pub(super) fn schedule_accidents(&mut self) {
         self.schedule_removal();
+        if let Some(at) = self.plan.copy_at {
+            self.schedule(at, Event::Accident(Step::CopyCard));
+        }
         if let Some(at) = self.plan.backup_at {
             self.schedule(at, Event::Accident(Step::BackUp));
         }
@@ -227,6 +232,7 @@ impl World {
             Step::NewDisk { outdated } => self.start_with_new_disk(outdated),
             Step::Remove(removal) => self.remove_files(removal),
             Step::RestartAfter(removal) => self.restart_after(removal),
+            Step::CopyCard => self.copy_card(),
             Step::BackUp => self.back_up(),
             Step::RollBack(backups) => self.roll_back(backups),
             Step::Return(server) => self.return_disks(server),

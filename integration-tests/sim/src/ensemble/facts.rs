@@ -62,6 +62,8 @@ pub enum Seen {
 
 #[derive(Debug, Default)]
 pub struct Facts {
+    /// the id for which the disk of a machine with a copied card counts
+    pub originals: BTreeMap<ServerId, ServerId>,
     pub proposals: BTreeMap<i64, Proposal>,
     /// the history that some server has delivered; ascending
     pub committed: Vec<i64>,

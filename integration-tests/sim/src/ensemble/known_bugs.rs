@@ -17,6 +17,7 @@ use super::scenarios::{
 };
 use super::settings::Limit;
 use super::triggers::{Action, Point};
+use super::twins::{COPIED_CARD, HALF_OPEN_LINKS};
 
 /// Evidence that a known bug is absent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +53,10 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
     ),
     ("261: a member with a new disk elects an outdated one", &[In(NEW_DISK.name)]),
     ("an emptied member gets an epoch, and wins an election", &[In(EMPTIED_WHILE_RUNNING.name)]),
+    (
+        "twins evict each other, and one elects a second leader",
+        &[In(COPIED_CARD.name), In(HALF_OPEN_LINKS.name)],
+    ),
     ("4925: a hole in the committed log", &[In("a follower with old history leads next")]),
     (
         "5094: an interrupted TRUNC leaves memory ahead of the disk",
@@ -619,6 +624,8 @@ pub const SCENARIOS: &[Scenario] = &[
     NEW_DISK,
     MOST_ROLLED_BACK,
     EMPTIED_WHILE_RUNNING,
+    COPIED_CARD,
+    HALF_OPEN_LINKS,
     TWO_EMPTIED,
     TWO_OLDER,
     CLOCK_AHEAD,

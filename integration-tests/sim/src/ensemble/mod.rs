@@ -50,6 +50,7 @@ pub mod server;
 mod sessions;
 pub mod settings;
 pub mod triggers;
+mod twins;
 pub mod world;
 
 pub use faults::{Fault, Kind, Planned};

@@ -302,7 +302,7 @@ impl World {
 
     /// A server sends another one its vote.
     pub(super) fn notify(&mut self, from: usize, to: ServerId, notification: Notification) {
-        let to = index_of(to);
+        let to = self.vote_receiver(from, to);
         if to >= self.servers.len() {
             return;
         }
@@ -327,7 +327,11 @@ impl World {
         self.fingerprint.number(notification.zxid as u64);
         self.fingerprint.number(notification.round as u64);
         let life = self.servers[to].life;
-        let input = PeerInput::Notification { from: id_of(from), notification };
+        let sender = self.servers[from].myid;
+        if let Some(live) = &mut self.servers[to].live {
+            live.vote_senders.insert(sender, from);
+        }
+        let input = PeerInput::Notification { from: sender, notification };
         self.input(to, life, input);
     }
 
@@ -336,6 +340,9 @@ impl World {
         self.look_at_packet(server, &packet);
         self.reached(Point::Sent(packet.kind), server);
         if let Some((number, end)) = self.servers[server].link(id) {
+            if let Some(link) = self.links.get(&number) {
+                self.note_sync_target_of_twin(server, link.ends[1 - end].server, packet.kind);
+            }
             self.transmit(number, 1 - end, Message::Packet(packet));
         }
     }

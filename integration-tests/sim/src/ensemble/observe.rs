@@ -17,7 +17,7 @@ use zk_service::zab;
 use super::facts::{Seen, epoch_of};
 use super::history::{self, COMMITTED_ONCE, CONTAINERS_GO, EXPIRY_IS_REAL, SESSIONS_END};
 use super::plan::{MS, SECOND};
-use super::server::{id_of, index_of};
+use super::server::id_of;
 use super::settings::Limit;
 use super::triggers::Point;
 use super::world::{Event, World};
@@ -59,10 +59,7 @@ impl World {
                 }
                 PeerEvent::Zab(zab::Event::Synchronizing { server, leader_zxid, .. }) => {
                     self.note_synchronizing(index, server);
-                    let sync_target = self.facts.real(leader_zxid.0);
-                    if let Some(server) = self.servers.get_mut(index_of(server)) {
-                        server.sync_target = sync_target;
-                    }
+                    self.note_sync_target(server, leader_zxid.0);
                 }
                 PeerEvent::Abandoned { reason, .. } => {
                     self.coverage.happened("role abandoned");

@@ -64,6 +64,10 @@ pub struct Plan {
     pub backup_at: Option<u64>,
     /// the removal of a running member's files, which must cost no transaction either
     pub removal: Option<Removal>,
+    /// the time at which a follower's card is copied to the first spare machine
+    pub copy_at: Option<u64>,
+    /// a machine that returns resets none of its former links, as with a new address
+    pub leaves_links_half_open: bool,
     /// `readonlymode.enabled`; some clients are content to read then
     pub read_only: bool,
     /// machines that are in no configuration at first
@@ -253,6 +257,8 @@ impl Plan {
             new_disk_at: None,
             backup_at: None,
             removal: None,
+            copy_at: None,
+            leaves_links_half_open: false,
             read_only: false,
             spares: 0,
             reconfig: false,

@@ -35,6 +35,8 @@ const CLOCK_START_MS: i64 = 1_700_000_000_000;
 #[derive(Debug)]
 pub struct Server {
     pub index: usize,
+    /// the id on its card, which is another machine's after a copy
+    pub myid: ServerId,
     /// counts starts and ends of the process
     pub life: u64,
     pub live: Option<Box<Live>>,
@@ -92,6 +94,8 @@ pub struct Live {
     /// snapshots that are waited for
     pub receiving: BTreeMap<LinkId, Zxid>,
     pub conns: BTreeMap<ConnId, u64>,
+    /// the machine from which the last vote of each id has come
+    pub vote_senders: BTreeMap<ServerId, usize>,
     /// as of the last look
     pub status: Option<PeerStatus>,
     /// it leads and serves
@@ -127,6 +131,7 @@ impl Server {
     pub fn new(index: usize, plan: &Plan) -> Self {
         Self {
             index,
+            myid: id_of(index),
             life: 0,
             live: None,
             disk: SimDisk::new(plan.seed ^ ((index as u64 + 1) << 40)),
@@ -259,7 +264,11 @@ impl World {
         server.life += 1;
         let half_closed = std::mem::take(&mut server.half_closed);
         for (number, end) in half_closed {
-            self.transmit(number, end, super::net::Message::Closed);
+            if self.plan.leaves_links_half_open {
+                self.coverage.happened(super::twins::LEFT_HALF_OPEN);
+            } else {
+                self.transmit(number, end, super::net::Message::Closed);
+            }
         }
         let injected_errors = self.servers[index].disk.injected_errors();
         if let Err(why) = self.open(index) {
@@ -285,7 +294,7 @@ impl World {
         let store = Store::open(Arc::new(server.disk.clone()), config).map_err(text)?;
         let id = server.id();
         let others = server.view.voters().iter().copied();
-        let others: Vec<ServerId> = others.filter(|&other| other != id).collect();
+        let others: Vec<ServerId> = others.filter(|&other| other != server.myid).collect();
         let open = match server.view.is_quorum(&others) {
             true => Worker::open_member,
             false if others.is_empty() => Worker::open,
@@ -317,6 +326,7 @@ impl World {
             links: BTreeMap::new(),
             receiving: BTreeMap::new(),
             conns: BTreeMap::new(),
+            vote_senders: BTreeMap::new(),
             status: None,
             leads: false,
             led: false,
@@ -358,7 +368,7 @@ impl World {
 
     /// Reports that a server which looks for a leader has reached a lost one again.
     fn dialled_again(&mut self, index: usize) {
-        let back = id_of(index);
+        let back = self.servers[index].myid;
         for server in (0..self.servers.len()).filter(|&other| other != index) {
             let at = self.now + self.rng.next_u64() % LONGEST_PAUSE_US;
             let life = self.servers[server].life;

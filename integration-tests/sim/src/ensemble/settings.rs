@@ -102,9 +102,9 @@ impl Server {
 
     pub(super) fn peer_settings(&self, plan: &Plan) -> PeerSettings {
         let mut settings = PeerSettings {
-            id: self.id(),
+            id: self.myid,
             server: CoreSettings {
-                server_id: self.id(),
+                server_id: self.myid,
                 tick_time_ms: plan.tick_time_ms,
                 min_session_timeout_ms: 2 * plan.tick_time_ms as i32,
                 max_session_timeout_ms: 20 * plan.tick_time_ms as i32,

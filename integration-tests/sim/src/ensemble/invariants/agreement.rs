@@ -2,6 +2,8 @@
 //! that moment, so that every later leader has it. A reconfiguration is held by a quorum of the
 //! configuration before it, too, and so is the epoch of a leader that serves.
 
+use std::collections::BTreeSet;
+
 use zk_service::ids::{Epoch, ServerId};
 
 use super::{Facts, Seen, Verdict, epoch_of};
@@ -23,7 +25,8 @@ pub(super) fn check(facts: &Facts, seen: &Seen) -> Verdict {
     let changes = path.iter().filter(|zxid| facts.configs.contains_key(zxid));
     let changes = changes.map(|zxid| (*zxid, facts.config_of(prev(zxid))));
     for (zxid, config) in changes.chain([(to, facts.config_of(to))]) {
-        let holders = facts.holders(zxid);
+        let myid = |machine| facts.originals.get(&machine).copied().unwrap_or(machine);
+        let holders: BTreeSet<ServerId> = facts.holders(zxid).into_iter().map(myid).collect();
         if !facts.configs[&config].is_quorum(&holders) {
             return Verdict::Broken(format!(
                 "{node} has delivered 0x{to:x}; 0x{zxid:x} is durable on {holders:?}, no quorum of the \

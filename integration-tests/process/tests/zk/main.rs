@@ -39,3 +39,4 @@ mod store_java;
 mod sync;
 mod throttles;
 mod tls;
+mod twins;

@@ -317,7 +317,7 @@ impl Peer {
             return;
         }
         if let Role::Leading(leader) = &self.role {
-            let synced = leader.synced_servers().collect();
+            let synced = leader.synced_servers();
             self.notify_server(FromQuorum::SyncedLearners(synced), out);
         }
     }

@@ -125,7 +125,7 @@ impl ElectionMetrics {
                 self.note_in_flight(*sync);
             }
             zab::Event::LearnerSynced { server }
-            | zab::Event::LearnerClosed { server: Some(server), .. } => {
+            | zab::Event::LearnerClosed { server: Some(server), has_other_link: false, .. } => {
                 if let Some(sync) = self.syncing.remove(server) {
                     self.note_in_flight(sync);
                 }

@@ -72,7 +72,7 @@ fn report_non_member(event: &zab::Event, ensemble: &Ensemble, now: Now) -> bool 
             let line = format!("{what}, sid: {server}, has connected from {peer}");
             (peer, Some(*server), line, "it is in no configuration")
         }
-        zab::Event::LearnerClosed { server, peer, reason } => {
+        zab::Event::LearnerClosed { server, peer, reason, .. } => {
             let sid = server.map_or_else(String::new, |id| format!(", sid: {id}"));
             let line = format!("******* GOODBYE {peer}{sid} ********");
             (peer, *server, line, reason.as_str())
@@ -227,7 +227,12 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
         zab::Event::LearnerSynced { server } => {
             tracing::info!("Learner sid: {server} is in step and serves");
         }
-        zab::Event::LearnerClosed { server, peer, reason } => {
+        zab::Event::Twins { server, peers: [first, second] } => tracing::warn!(
+            "Two hosts say that they are server {server}: {first} and {second}. Both follow this server, but an election \
+             can give the ensemble two leaders. Stop the host that the line server.{server} does not name. Give each \
+             server its own number, in its file myid and in its line server.N"
+        ),
+        zab::Event::LearnerClosed { server, peer, reason, .. } => {
             let who = server.map_or_else(|| peer.to_string(), |id| format!("{peer}, {}", name(id)));
             tracing::warn!("******* GOODBYE {who} ********: {reason}");
         }

@@ -53,7 +53,12 @@ impl LeaderReport {
             PeerEvent::Zab(zab::Event::LearnerSynced { server }) => {
                 self.learners.insert(*server);
             }
-            PeerEvent::Zab(zab::Event::LearnerClosed { server: Some(server), reason, .. }) => {
+            PeerEvent::Zab(zab::Event::LearnerClosed {
+                server: Some(server),
+                has_other_link: false,
+                reason,
+                ..
+            }) => {
                 let reason = reason.trim_end_matches('.');
                 let sentence =
                     || format!("Server {me} lost its learner, {}: {reason}.", name(*server));

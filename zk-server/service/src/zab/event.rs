@@ -58,8 +58,12 @@ pub enum Event {
         /// `None`: it has not identified itself
         server: Option<ServerId>,
         peer: SocketAddr,
+        /// its id is still connected
+        has_other_link: bool,
         reason: String,
     },
+    /// Leader: two learners serve with one id.
+    Twins { server: ServerId, peers: [SocketAddr; 2] },
     /// Leader: a quorum follows (Java: "Have quorum of supporters, sids: [{}]; starting up and
     /// setting last processed zxid: 0x{}").
     QuorumEstablished { servers: Vec<ServerId>, zxid: Zxid },

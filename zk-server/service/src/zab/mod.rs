@@ -34,6 +34,7 @@
 //!
 //! - A follower that is synchronised again loses its acknowledgements of uncommitted proposals, because its log may be cut.
 //!   Apache's leader still counts them, and can lose an acknowledged write when two servers then lose power.
+//! - A link does not acknowledge for its id after that id has connected again, until it answers a later ping (`leader/twins.rs`).
 //! - A leader measures when a quorum last answered it, and learners renew a lease from that. So no server answers a session
 //!   that another one has ended, and a replaced leader answers no `sync`. Apache's servers do both until `syncLimit`.
 //! - Followers leave a leader whose machine is dark before `syncLimit`, but only while the leader and all its learners keep

@@ -119,10 +119,10 @@ impl ObserverMaster {
             ));
         }
 
-        if let Some(older) = self.observers.older_link(who.server) {
-            let reason = format!("server {} has connected again", who.server);
-            self.close(older, reason, out);
+        if let Some(surplus) = self.observers.surplus_link(who.server) {
+            self.close(surplus, handler::TOO_MANY_LINKS.to_owned(), out);
         }
+        self.observers.supersede(who.server, now.mono_us);
 
         self.observers.set_identity(link, &who, now, out);
         self.observers.send_leader_info(link, self.epoch, now, out);
@@ -239,7 +239,14 @@ impl ObserverMaster {
                 let zxid = packet.zxid;
                 return Err(format!("Observers shouldn't send ACKS ack = {zxid:x}"));
             }
-            PacketType::Ping => drop(handler::read_ping_reply(packet, out)?),
+            PacketType::Ping => {
+                handler::read_ping_reply(packet, out)?;
+
+                // These pings carry no time. A former link would have been silent after `syncLimit`.
+                let limit_us = self.settings.ticks_us(self.settings.sync_limit);
+                self.observers.note_alive(link, now.mono_us.saturating_sub(limit_us));
+                self.observers.warn_of_twin(link, out);
+            }
             PacketType::Revalidate => {
                 let ask = Revalidate::read(packet).map_err(|error| error.to_string())?;
                 let session = SessionId(ask.session);
@@ -374,7 +381,7 @@ impl ObserverMaster {
 
     /// Observers that are sent commits.
     pub(super) fn synced_observers(&self) -> usize {
-        self.observers.values().filter(|o| o.is_forwarding()).count()
+        self.observers.forwarding_ids(Role::Observer).len()
     }
 
     pub(super) fn send(&mut self, link: LinkId, packet: QuorumPacket, out: &mut Vec<Effect>) {

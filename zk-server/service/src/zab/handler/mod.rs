@@ -4,8 +4,9 @@
 mod state;
 mod sync;
 mod sync_plan;
+mod twins;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::{Deref, DerefMut};
 
@@ -25,6 +26,7 @@ use super::settings::Settings;
 
 pub(super) use state::{Handler, Stage};
 pub(super) use sync::{SyncStart, send};
+pub(super) use twins::TOO_MANY_LINKS;
 
 /// Content of a learner's first packet.
 #[derive(Debug)]
@@ -86,18 +88,6 @@ impl Handlers {
             learner.counts_until_tick = ticks + limit;
             learner.silence.reset(now);
         }
-    }
-
-    /// An older connection of that server: one that has not been seen to break.
-    pub(super) fn older_link(&self, server: ServerId) -> Option<LinkId> {
-        let older = self.all.iter().find(|(_, learner)| learner.server == Some(server));
-        older.map(|(&link, _)| link)
-    }
-
-    /// Whether that server serves by a connection that has not been seen to break.
-    pub(super) fn is_followed_by(&self, server: ServerId) -> bool {
-        let serves = |l: &Handler| l.server == Some(server) && l.stage == Stage::Active;
-        self.all.values().any(serves)
     }
 
     /// Whether all learners that serve clients keep leases.
@@ -249,10 +239,10 @@ impl Handlers {
         late
     }
 
-    /// The learners' status for operators, at tick `ticks`.
+    /// The learners' status for operators, at tick `ticks`. Twins have one entry, of a synced one if there is any.
     pub(super) fn status(&self, ticks: u64) -> Vec<LearnerStatus> {
-        self.all
-            .iter()
+        let current = self.all.iter().filter(|(_, learner)| learner.superseded_us.is_none());
+        let mut all: Vec<LearnerStatus> = current
             .map(|(&link, learner)| LearnerStatus {
                 link,
                 since_ms: learner.since_ms,
@@ -265,7 +255,18 @@ impl Handlers {
                 requests: learner.requests,
                 last_zxid: learner.last_zxid,
             })
-            .collect()
+            .collect();
+
+        let mut ids = BTreeSet::new();
+        all.sort_by_key(|learner| !learner.synced);
+        all.retain(|learner| learner.server.is_none_or(|id| ids.insert(id)));
+        all
+    }
+
+    /// Returns the ids of the learners with this role that are sent commits.
+    pub(super) fn forwarding_ids(&self, role: Role) -> BTreeSet<ServerId> {
+        let learners = self.current().filter(|l| l.role == role && l.is_forwarding());
+        learners.filter_map(|learner| learner.server).collect()
     }
 
     /// Resets the counters of observers (Java: `resetObserverConnectionStats`).
@@ -288,9 +289,11 @@ impl Handlers {
         out: &mut Vec<Effect>,
     ) -> Option<Handler> {
         let learner = self.all.remove(&link)?;
+        let has_other_link = self.current().any(|other| other.server == learner.server);
         out.push(Effect::Log(Event::LearnerClosed {
             server: learner.server,
             peer: learner.peer,
+            has_other_link,
             reason,
         }));
         Some(learner)

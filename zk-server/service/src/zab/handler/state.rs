@@ -42,6 +42,10 @@ pub(in crate::zab) struct Handler {
     pub server: Option<ServerId>,
     pub role: Role,
     pub stage: Stage,
+    /// when its id last connected again, until this link shows that it has outlived that moment
+    pub superseded_us: Option<u64>,
+    /// a warning has named its id
+    pub has_twin: bool,
     /// until when it has to send something; `None` while it waits for others
     pub deadline_us: Option<u64>,
     /// leader: up to this tick it counts for the quorum (Java: `tickOfNextAckDeadline`)
@@ -51,6 +55,8 @@ pub(in crate::zab) struct Handler {
     /// the end of its history, from ACKEPOCH until its synchronization begins
     pub fingerprint: Option<Fingerprint>,
     pub acks: AckCheck,
+    /// leader: the last proposal that it has acknowledged
+    pub acked: Zxid,
     /// observer master: how often all its renewals were answered while this observer waited for its history
     pub caught_up: u8,
     /// leader: the last round of pings that it has answered
@@ -88,11 +94,14 @@ impl Handler {
             server: None,
             role: Role::Participant,
             stage: Stage::Connected,
+            superseded_us: None,
+            has_twin: false,
             deadline_us: Some(deadline_us),
             counts_until_tick,
             sync: None,
             fingerprint: None,
             acks: AckCheck::default(),
+            acked: Zxid::NONE,
             caught_up: 0,
             answered_us: 0,
             reported_us: 0,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use proto::quorum::{PacketType, QuorumPacket};
 
 use crate::config::Role;
-use crate::ids::{Epoch, LinkId, Now, ServerId, Zxid};
+use crate::ids::{Epoch, LinkId, Now, Zxid};
 use crate::mutants::{self, Mutant};
 use crate::store::orders::DiskOrder;
 use crate::tree::Database;
@@ -24,7 +24,7 @@ pub(in crate::zab) enum SyncStart {
     /// The missing transactions are being read from the log, or the learner is gone.
     Pending,
     /// All that is committed is sent; `Handlers::send_new_leader` ends it.
-    Sent { server: ServerId, role: Role },
+    Sent { role: Role },
 }
 
 impl Handlers {
@@ -144,7 +144,7 @@ impl Handlers {
         }
 
         learner.sent += (out.len() - before) as u64;
-        Ok(SyncStart::Sent { server, role })
+        Ok(SyncStart::Sent { role })
     }
 
     /// Servers that vote are brought up to date in any case (Java: `LearnerSyncThrottler`).
@@ -156,7 +156,7 @@ impl Handlers {
             (self.settings.max_concurrent_diff_syncs, "diff")
         };
 
-        let syncs = self.all.values().filter_map(|learner| learner.sync);
+        let syncs = self.current().filter_map(|learner| learner.sync);
         let running = syncs.filter(|&sync| (sync == Sync::Snap) == snap).count();
         let learner = self.all.get(&link);
         let exempt = learner.is_none_or(|learner| learner.role == Role::Participant);

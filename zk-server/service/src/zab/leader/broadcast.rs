@@ -88,7 +88,12 @@ impl Leader {
             PacketType::Ack => {
                 let zxid = Zxid(packet.zxid);
                 learner.acks.on_ack(zxid);
-                if let (Some(server), Role::Participant) = (learner.server, learner.role) {
+                if zxid <= self.last_proposed {
+                    learner.acked = learner.acked.max(zxid);
+                }
+
+                let counts = learner.role == Role::Participant && learner.superseded_us.is_none();
+                if let (Some(server), true) = (learner.server, counts) {
                     self.on_ack(server, zxid, now, out);
                 }
             }
@@ -156,7 +161,7 @@ impl Leader {
     }
 
     /// Commits what a quorum has logged, in order.
-    fn commit(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn commit(&mut self, out: &mut Vec<Effect>) {
         // One `Effect::Commit` covers a run of proposals, so it is delayed until something must follow it.
         let mut unannounced = None;
         let alone = self.is_backed_by_oracle().then_some(self.start.me);

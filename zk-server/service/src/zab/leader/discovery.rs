@@ -43,10 +43,10 @@ impl Leader {
             ));
         }
 
-        if let Some(older) = self.learners.older_link(server) {
-            let reason = format!("server {server} has connected again");
-            self.close(older, reason, out);
+        if let Some(surplus) = self.learners.surplus_link(server) {
+            self.close(surplus, handler::TOO_MANY_LINKS.to_owned(), out);
         }
+        self.supersede_links(&who, now, out);
 
         self.learners.set_identity(link, &who, now, out);
         match self.phase {
@@ -66,7 +66,7 @@ impl Leader {
     ) -> Result<(), String> {
         let epoch = self.epoch;
         // Two connections claim this id. If the active one is dead, it times out soon.
-        if self.learners.is_followed_by(server) {
+        if self.learners.serving_as(server).next().is_some() {
             return Err(format!(
                 "it says that it is server {server} and has accepted epoch {accepted}, but that server follows in epoch {epoch}"
             ));

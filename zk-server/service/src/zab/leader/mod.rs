@@ -13,6 +13,7 @@ mod restore;
 mod rounds;
 mod status;
 mod sync;
+mod twins;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -243,11 +244,11 @@ impl Leader {
         }
     }
 
-    /// Returns the time on that learner's clock up to which its reports have arrived.
+    /// Returns the time on that learner's clock up to which its reports have arrived. Twins have two clocks, and so no such time.
     pub fn reported_us(&self, server: ServerId) -> Option<u64> {
-        let mut learners = self.learners.values();
-        let learner = learners.find(|l| l.server == Some(server) && l.stage == Stage::Active)?;
-        Some(learner.reported_us)
+        let mut learners = self.learners.serving_as(server);
+        let learner = learners.next()?;
+        learners.next().is_none().then_some(learner.reported_us)
     }
 
     /// The connection is closed or broken. No answer to an `Effect::Close` is needed.

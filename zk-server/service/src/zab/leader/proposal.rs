@@ -95,8 +95,14 @@ impl Outstanding {
         self.logged = self.logged.max(zxid);
     }
 
-    /// Removes the acknowledgements of a server that is synchronised again, as its log may have
-    /// changed.
+    /// Adds a server's acknowledgement to all proposals up to `zxid`.
+    pub(super) fn acknowledge_up_to(&mut self, server: ServerId, zxid: Zxid) {
+        for proposal in self.proposals.iter_mut().take_while(|proposal| proposal.zxid <= zxid) {
+            proposal.acks.insert(server);
+        }
+    }
+
+    /// Removes the acknowledgements of a server that has connected again, as its log may change.
     pub(super) fn remove_acks_of(&mut self, server: ServerId) {
         for proposal in &mut self.proposals {
             proposal.acks.remove(server);

@@ -67,7 +67,7 @@ impl Leader {
     /// False when disks are nearly full, and the voters that have room are no quorum. `is_full`: this server's disk.
     pub fn has_free_space(&self, is_full: bool) -> bool {
         let followers =
-            self.learners.values().filter(|l| l.role == Role::Participant && l.is_forwarding());
+            self.learners.current().filter(|l| l.role == Role::Participant && l.is_forwarding());
         let (full, with_space): (Vec<_>, Vec<_>) = followers.partition(|l| l.is_disk_full);
         let mut ids: BTreeSet<ServerId> = with_space.iter().filter_map(|l| l.server).collect();
         if !is_full {

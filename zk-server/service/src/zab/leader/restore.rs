@@ -7,9 +7,7 @@
 //! quorum does. Its epoch is then older than that of any leader without the snapshot, so it drops the snapshot like any
 //! history that was not established.
 
-use std::collections::BTreeSet;
-
-use crate::ids::{Now, ServerId};
+use crate::ids::Now;
 use crate::tree::Database;
 use crate::zab::io::Effect;
 use crate::zab::settings::{Settings, Start};
@@ -50,7 +48,7 @@ impl Leader {
         if self.resigned || self.views.pending().is_some() {
             return Some("a reconfiguration is under way: try again when it is in force");
         }
-        let synced: BTreeSet<ServerId> = self.synced_servers().collect();
+        let synced = self.synced_servers();
         (!self.views.have_quorum(&synced))
             .then_some("no quorum of the servers is in step: start the others first")
     }

@@ -54,6 +54,11 @@ impl Rounds {
         self.revalidations.retain(|asked| asked.answer.0 != link);
     }
 
+    /// Returns a time that only the rounds after this call exceed.
+    pub(super) fn last_sent_us(&self) -> u64 {
+        self.sent_us
+    }
+
     pub(super) fn has_waiting(&self) -> bool {
         !self.syncs.is_empty() || !self.revalidations.is_empty()
     }
@@ -105,7 +110,12 @@ impl Leader {
         if let (Some(round_us), Some(learner)) = (round, self.learners.get_mut(&link)) {
             learner.answered_us = learner.answered_us.max(round_us);
             if let Some(server) = learner.server {
-                self.covers.end(server, round_us, out);
+                self.reinstate_link(link, round_us, out);
+                self.learners.warn_of_twin(link, out);
+
+                // A notice does not say which twin it names.
+                let answers = self.learners.serving_as(server).map(|twin| twin.answered_us);
+                self.covers.end(server, answers.min().unwrap_or(0), out);
             }
             self.confirm(round_us, now, out);
         }

@@ -1,7 +1,7 @@
 //! State of a leader and its learners for operators (Java: `LeaderBean`, `getLearnerHandlerInfo`,
 //! the gauges of `LeaderZooKeeperServer`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use proto_runtime::metrics::Summary;
@@ -81,18 +81,15 @@ impl Leader {
     }
 
     pub fn status(&self) -> LeaderStatus {
-        let forwarding =
-            |role| self.learners.values().filter(move |l| l.role == role && l.is_forwarding());
-        let votes = |l: &&Handler| l.server.is_some_and(|id| self.views.active.is_voter(id));
-        let followers = forwarding(Role::Participant).count();
+        let followers = self.learners.forwarding_ids(Role::Participant);
+        let non_voting = followers.iter().filter(|&&id| !self.views.active.is_voter(id));
         LeaderStatus {
             phase: self.phase,
             epoch: self.epoch,
             learners: self.learners.status(self.ticks),
-            synced_followers: followers,
-            synced_non_voting_followers: followers
-                - forwarding(Role::Participant).filter(votes).count(),
-            synced_observers: forwarding(Role::Observer).count(),
+            synced_followers: followers.len(),
+            synced_non_voting_followers: non_voting.count(),
+            synced_observers: self.learners.forwarding_ids(Role::Observer).len(),
             outstanding: self.outstanding.len(),
             pending_syncs: self.rounds.pending_syncs(),
             last_proposed: self.last_proposed,
@@ -118,11 +115,11 @@ impl Leader {
     }
 
     /// Servers that are connected and in step: what a reconfiguration needs a quorum of.
-    pub fn synced_servers(&self) -> impl Iterator<Item = ServerId> + '_ {
+    pub fn synced_servers(&self) -> BTreeSet<ServerId> {
         let synced = |l: &&Handler| l.is_forwarding() && l.counts_until_tick >= self.ticks;
-        let followers = self.learners.values().filter(synced);
+        let followers = self.learners.current().filter(synced);
         let followers = followers.filter(|l| l.role == Role::Participant);
         let me = std::iter::once(self.start.me);
-        followers.filter_map(|l| l.server).chain(me)
+        followers.filter_map(|l| l.server).chain(me).collect()
     }
 }

@@ -59,14 +59,12 @@ impl Leader {
         begun: Result<SyncStart, String>,
         out: &mut Vec<Effect>,
     ) {
-        let (server, role) = match begun {
-            Ok(SyncStart::Sent { server, role }) => (server, role),
+        let role = match begun {
+            Ok(SyncStart::Sent { role }) => role,
             Ok(SyncStart::Pending) => return,
             Err(reason) => return self.close(link, reason, out),
         };
         if role == Role::Participant && !mutants::is_active(Mutant::MissProposalsInSync) {
-            // Its log may have been truncated, so it has to acknowledge these proposals again.
-            self.outstanding.remove_acks_of(server);
             for proposal in self.outstanding.iter() {
                 send(link, proposal.to_packet(), out);
             }
@@ -109,7 +107,7 @@ impl Leader {
         let votes =
             |learner: &Handler| learner.server.is_some_and(|id| self.views.is_voter_in_all(id));
         self.learners
-            .values()
+            .current()
             .any(|l| l.stage == Stage::Syncing && l.deadline_us.is_none() && votes(l))
     }
 

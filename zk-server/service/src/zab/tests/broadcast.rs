@@ -215,7 +215,7 @@ impl Alone {
         sent.collect()
     }
 
-    fn committed(&self) -> Option<i64> {
+    pub(super) fn committed(&self) -> Option<i64> {
         self.out.iter().rev().find_map(|effect| match effect {
             Effect::Commit { zxid } => Some(zxid.0),
             _ => None,

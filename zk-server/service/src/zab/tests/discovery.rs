@@ -287,7 +287,7 @@ fn servers_of_no_configuration_use_up_neither_epochs_nor_places() {
 }
 
 #[test]
-fn the_second_connection_of_a_server_takes_the_place_of_the_first() {
+fn two_connections_of_a_server_count_once_for_the_epoch() {
     let mut out = Vec::new();
     let db = database(&[], 0);
     let mut leader = Leader::new(Settings::DEFAULT, start(1, 5), at(0));
@@ -296,11 +296,8 @@ fn the_second_connection_of_a_server_takes_the_place_of_the_first() {
         leader.on_accepted(link, "10.0.0.9:4000".parse().unwrap(), at(0));
         leader.on_packet(link, info(2, PROTOCOL_VERSION, 0), &db, at(0), &mut out);
     }
-    let closed = out.iter().filter_map(|effect| match effect {
-        Effect::Close { link } => Some(*link),
-        _ => None,
-    });
-    assert_eq!(closed.collect::<Vec<_>>(), [LinkId(7)]);
+    assert!(!out.iter().any(|effect| matches!(effect, Effect::Close { .. })));
+    assert_eq!(leader.phase(), Phase::Discovering);
     assert_eq!(leader.status().learners.len(), 1);
 }
 

@@ -13,3 +13,4 @@ mod pump;
 mod random;
 mod restore;
 mod sync;
+mod twins;

@@ -14,7 +14,7 @@ use crate::store::orders::DiskDone;
 use crate::tree::Database;
 use crate::zab::learner::Phase;
 use crate::zab::testing::{at, database, record, view, zxid as z};
-use crate::zab::{Effect, Learner, Port, Settings, Start};
+use crate::zab::{Effect, Event, Learner, Port, Settings, Start};
 
 const SETTINGS: Settings = Settings { observer_masters: true, ..Settings::DEFAULT };
 const LEADER: ServerId = ServerId(1);
@@ -266,9 +266,25 @@ fn only_observers_are_served() {
     master.gets(OBSERVERS[0], QuorumPacket::new(Ack, z(6, 1)));
     assert!(master.closed(OBSERVERS[0]), "it has no vote");
     assert!(!master.closed(OBSERVERS[1]));
-    // The second connection of a server takes the place of the first.
-    master.registers(LinkId(9), 5, ObserverInfo);
-    assert!(master.closed(OBSERVERS[1]));
+}
+
+#[test]
+fn twin_observers_both_stay_and_count_once() {
+    let mut master = Master::with_observers();
+    master.joins(LinkId(9), 5, z(5, 1));
+    master.gets(LinkId(9), QuorumPacket::new(Ack, z(6, 0)));
+
+    // An early answer may be the last one of a former link.
+    for (ms, warnings) in [(2, 0), (10_002, 1), (10_003, 1)] {
+        for link in [OBSERVERS[1], LinkId(9)] {
+            let ping = QuorumPacket::with_data(Ping, 0, Bytes::new());
+            master.learner.on_packet(link, ping, &master.db, at(ms), &mut master.out);
+        }
+        let warns = |effect: &&Effect| matches!(effect, Effect::Log(Event::Twins { .. }));
+        assert_eq!(master.out.iter().filter(warns).count(), warnings);
+    }
+    assert!(!master.closed(OBSERVERS[1]) && !master.closed(LinkId(9)));
+    assert_eq!(master.learner.synced_observers(), Some(2));
 }
 
 #[test]

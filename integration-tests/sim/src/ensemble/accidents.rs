@@ -108,6 +108,13 @@ pub enum Step {
     RollBack(Vec<[Folder; 2]>),
     /// The operator copies the card of a follower, and starts both.
     CopyCard,
+    /// The operator replaces a follower, while the other one is off.
+    ReplaceFollower,
+    /// The removed server is about to join again, and reaches only the member that has missed its removal.
+    ReturnRemoved {
+        removed: usize,
+        outdated: usize,
+    },
     /// The server gets its own disks back.
     Return(usize),
     /// The operator empties a member that no quorum has refilled since its start.
@@ -197,6 +204,9 @@ impl Plan {
 impl World {
     pub(super) fn schedule_accidents(&mut self) {
         self.schedule_removal();
+        if let Some(at) = self.plan.replacement_at {
+            self.schedule(at, Event::Accident(Step::ReplaceFollower));
+        }
         if let Some(at) = self.plan.copy_at {
             self.schedule(at, Event::Accident(Step::CopyCard));
         }
@@ -233,6 +243,8 @@ impl World {
             Step::Remove(removal) => self.remove_files(removal),
             Step::RestartAfter(removal) => self.restart_after(removal),
             Step::CopyCard => self.copy_card(),
+            Step::ReplaceFollower => self.replace_follower(),
+            Step::ReturnRemoved { removed, outdated } => self.return_removed(removed, outdated),
             Step::BackUp => self.back_up(),
             Step::RollBack(backups) => self.roll_back(backups),
             Step::Return(server) => self.return_disks(server),

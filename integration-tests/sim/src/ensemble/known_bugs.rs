@@ -10,6 +10,7 @@ use super::lock_scenarios::{
     APACHE_LEADER_CUT, AWAITED_LEADER, DARK_LEADER, LEADER_CUT, LEADER_PAUSE, LEADER_SIDE_CUT,
     LEARNERS_CUT, NEW_SESSIONS_MOVE, OVERLOAD, PACKET_LOSS, PAIR_CUT, TWO_LEADERS,
 };
+use super::members::REMOVED_RETURNS;
 use super::plan::{MS, SECOND};
 use super::rollbacks::MOST_ROLLED_BACK;
 use super::scenarios::{
@@ -57,6 +58,7 @@ pub const KNOWN_BUGS: &[(&str, &[Shown])] = &[
         "twins evict each other, and one elects a second leader",
         &[In(COPIED_CARD.name), In(HALF_OPEN_LINKS.name)],
     ),
+    ("a removed server forms a quorum of a replaced configuration", &[In(REMOVED_RETURNS.name)]),
     ("4925: a hole in the committed log", &[In("a follower with old history leads next")]),
     (
         "5094: an interrupted TRUNC leaves memory ahead of the disk",
@@ -624,6 +626,7 @@ pub const SCENARIOS: &[Scenario] = &[
     NEW_DISK,
     MOST_ROLLED_BACK,
     EMPTIED_WHILE_RUNNING,
+    REMOVED_RETURNS,
     COPIED_CARD,
     HALF_OPEN_LINKS,
     TWO_EMPTIED,

@@ -8,8 +8,10 @@ use proto::quorum::{QuorumConfig, QuorumServer, Role};
 use zk_service::ids::ServerId;
 use zk_service::quorum::View;
 
+use super::accidents::Step;
 use super::operation::Operation;
 use super::plan::{MS, SECOND};
+use super::scenarios::Scenario;
 use super::server::{id_of, index_of};
 use super::world::{Event, World};
 
@@ -18,6 +20,18 @@ const TRIES: u32 = 20;
 
 /// Until then a request for other members may be on its way still.
 const ANSWERED_WITHIN: u64 = 3 * SECOND;
+
+const RETURNED: &str = "removed server met an outdated member";
+
+pub(super) const REMOVED_RETURNS: Scenario = Scenario {
+    name: "a removed server meets a member that has missed the removal",
+    issues: &[],
+    premise: &[RETURNED],
+    build: |plan, _| {
+        (plan.reconfig, plan.spares) = (true, 1);
+        plan.replacement_at = Some(2 * SECOND);
+    },
+};
 
 /// One server's line of the configuration.
 pub fn line(id: ServerId, port: u16, role: &str) -> String {
@@ -182,6 +196,38 @@ impl World {
             let index = server.index;
             self.schedule(now, Event::Start { server: index });
         }
+    }
+
+    pub(super) fn replace_follower(&mut self) {
+        let Some(leader) = self.leader() else { return };
+        let outdated = (leader + 1 + self.rng.below(2)) % 3;
+        let removed = 3 - leader - outdated;
+        self.power_cut(outdated);
+
+        let spare = id_of(self.plan.members());
+        let joining = line(spare, 2888, "participant");
+        self.enlist(spare, &joining);
+        let leaving = id_of(removed).to_string();
+        let operation = Operation::Reconfig { joining, leaving, members: None };
+        let config = self.facts.config_of(self.facts.last_committed());
+        self.schedule(self.now + SECOND, Event::Ask { operation, config, tries: TRIES });
+
+        let step = Step::ReturnRemoved { removed, outdated };
+        self.schedule(self.now + 6 * SECOND, Event::Accident(step));
+    }
+
+    pub(super) fn return_removed(&mut self, removed: usize, outdated: usize) {
+        let id = id_of(removed);
+        if self.facts.active().server(id).is_some() {
+            return;
+        }
+        self.coverage.happened(RETURNED);
+
+        let is_apart = |server| server == removed || server == outdated;
+        self.block(|from, to| is_apart(from) != is_apart(to), self.now + 4 * SECOND);
+        self.kill(removed);
+        self.enlist(id, &line(id, 2888, "participant"));
+        self.start(outdated);
     }
 
     /// Whether a request for other members may still be on its way.

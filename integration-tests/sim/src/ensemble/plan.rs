@@ -66,6 +66,8 @@ pub struct Plan {
     pub removal: Option<Removal>,
     /// the time at which a follower's card is copied to the first spare machine
     pub copy_at: Option<u64>,
+    /// the time at which the first spare machine replaces a follower, while the other one is off
+    pub replacement_at: Option<u64>,
     /// a machine that returns resets none of its former links, as with a new address
     pub leaves_links_half_open: bool,
     /// `readonlymode.enabled`; some clients are content to read then
@@ -258,6 +260,7 @@ impl Plan {
             backup_at: None,
             removal: None,
             copy_at: None,
+            replacement_at: None,
             leaves_links_half_open: false,
             read_only: false,
             spares: 0,

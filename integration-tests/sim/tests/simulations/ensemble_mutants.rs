@@ -176,7 +176,8 @@ fn a_proposed_configuration_that_loses_its_file_to_an_older_one() {
 
 #[test]
 fn a_removed_server_that_adopts_the_configuration_from_before_its_removal() {
-    is_found(Mutant::AdoptReplacedConfig, "Agreement", |seed| Plan::random(1_798_950_377 + seed));
+    let scenario = "a removed server meets a member that has missed the removal";
+    is_found_in(Mutant::AdoptReplacedConfig, scenario, "Agreement");
 }
 
 #[test]

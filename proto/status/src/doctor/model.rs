@@ -65,7 +65,7 @@ impl Facts {
         let files = self.broker_files().map(|(_, file)| file);
         let file = files.min_by_key(|file| file.broker_id() != Some(id.into()))?;
 
-        let of_node = file.number("broker.session.timeout.ms").filter(|_| file.is_node());
+        let of_node = if file.is_node() { file.number("broker.session.timeout.ms") } else { None };
         let wanted = file.number("zookeeper.session.timeout.ms").or(of_node);
         let wanted = wanted.unwrap_or(DEFAULT_SESSION_MS);
         let granted = match self.files(Kind::ZooKeeper).next() {

@@ -42,7 +42,7 @@ replaces Apache's servers. It keeps data and your lines in the configuration, an
   --keys DIR            the folder of the certificates (default: keys of this checkout)
   --packages DIR        takes zookeeper-kafka_ARCHITECTURE.deb from DIR. Only an old package without deploy-planner needs a build
   --ssh-config FILE     ssh's configuration, in the place of ~/.ssh/config
-  --wait SECONDS        the longest wait for servers and replicas after a restart (default: 900)
+  --wait SECONDS        the longest wait for servers, replicas and repairs at each restart (default: 900)
 exit code: 0 done, 1 refused or failed, 2 wrong arguments, 3 --secure would cut clients off
            with --status: 0 if all servers serve and no finding is an error, and else 1
 TEXT

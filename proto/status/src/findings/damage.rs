@@ -223,6 +223,61 @@ impl DirStatus {
     }
 }
 
+/// A partition with replicas on a broker that is about to stop, and on its [`Peer`].
+#[derive(Debug, Clone, Copy)]
+pub struct SharedPartition<'a> {
+    pub topic: &'a str,
+    pub index: i32,
+    pub are_all_in_sync: bool,
+}
+
+/// Another broker than the one that is about to stop.
+#[derive(Debug, Clone)]
+pub struct Peer<'a> {
+    pub id: i32,
+    /// `None` if the broker has not answered. Apache's broker repairs nothing, and answers without a status.
+    pub dirs: Option<Vec<&'a DirStatus>>,
+    pub shared: Vec<SharedPartition<'a>>,
+}
+
+impl Peer<'_> {
+    /// Returns the reason why the stop of broker `source` has to wait. The doctor and `deploy.sh` share this rule.
+    ///
+    /// A replica stays in the ISR while it is repaired or copied again, and that broker may have its only source.
+    pub fn explain_wait(&self, source: i32) -> Option<String> {
+        let state = match &self.dirs {
+            _ if self.shared.is_empty() => return None,
+            None => "does not say whether it repairs a log",
+            Some(dirs) if dirs.iter().any(|dir| self.may_need_source(dir)) => {
+                "still checks or copies a log"
+            }
+            Some(_) => return None,
+        };
+        Some(format!("broker {} {state}, and may need the replica of broker {source}", self.id))
+    }
+
+    fn may_need_source(&self, dir: &DirStatus) -> bool {
+        let is_in_repair = |range: &Range| {
+            let is_named = |shared: &&SharedPartition| {
+                shared.topic == range.topic && shared.index == range.partition
+            };
+            self.shared.iter().find(is_named).is_some_and(|shared| match range.state {
+                RangeState::Pending => true,
+                // A range keeps this state until the attempt that follows the replica's return has ended.
+                RangeState::WaitsForReplica => shared.are_all_in_sync,
+                _ => false,
+            })
+        };
+
+        // The worst ranges are first, so those after a pending one are pending too.
+        let has_unlisted_repairs = dir.unlisted_ranges > 0
+            && dir.ranges.last().is_some_and(|range| range.state == RangeState::Pending);
+
+        // The copy of a compacted log has no range, so the answer does not name its partition.
+        dir.has_open_work || has_unlisted_repairs || dir.ranges.iter().any(is_in_repair)
+    }
+}
+
 /// Names a log directory in a sentence.
 pub fn describe_dir(broker: i32, path: &str) -> String {
     format!("{path} of broker {broker}")
@@ -251,6 +306,23 @@ mod tests {
 
         for state in [RangeState::WaitsForReplica, RangeState::WaitsForRoom, RangeState::Pending] {
             assert!(!range(state).finding(1, "pi1:9092").command.contains("accept"));
+        }
+    }
+
+    #[test]
+    fn stop_waits_only_for_a_repair_that_can_end() {
+        for (state, are_all_in_sync, must_wait) in [
+            (RangeState::Pending, false, true),
+            (RangeState::WaitsForReplica, true, true),
+            (RangeState::WaitsForReplica, false, false),
+            (RangeState::WaitsForRoom, true, false),
+            (RangeState::Failed, true, false),
+            (RangeState::Lost, true, false),
+        ] {
+            let dir = DirStatus { ranges: vec![range(state)], ..DirStatus::default() };
+            let shared = vec![SharedPartition { topic: "orders", index: 0, are_all_in_sync }];
+            let peer = Peer { id: 1, dirs: Some(vec![&dir]), shared };
+            assert_eq!(peer.explain_wait(2).is_some(), must_wait, "{state:?}");
         }
     }
 

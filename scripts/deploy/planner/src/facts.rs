@@ -7,7 +7,7 @@ use proto_runtime::process::runner;
 use proto_status::tool::deployment;
 use serde::{Deserialize, Serialize};
 
-use crate::health::Cluster;
+use crate::health::{Cluster, Repairs};
 use crate::holdings::Holdings;
 use crate::notify::NotifierConfig;
 use crate::saved::{SavedCluster, SavedRun};
@@ -234,6 +234,7 @@ pub(crate) struct Facts {
     pub cluster_id: Option<String>,
     /// `None` if this machine could not read the brokers' znodes.
     pub cluster: Option<Cluster>,
+    pub repairs: Repairs,
 }
 
 impl Facts {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use proto_status::cluster::{self as model, Broker, BrokerState};
+use proto_status::findings::damage::{DirStatus, Peer, SharedPartition};
 use serde::{Deserialize, Serialize};
 
 use crate::facts::{Facts, Runs, SERVICES};
@@ -31,6 +32,22 @@ pub(crate) struct Partition {
     pub is_deleted: bool,
 }
 
+/// What a machine knows about the repairs of its broker.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Repairs {
+    /// The machine's planner is older. It does not know [`Condition::NeedsNoRepairFrom`] either.
+    #[default]
+    NotAsked,
+    /// The broker is stopped, or is Apache's.
+    Impossible,
+    /// The state of each log directory.
+    Answered(Vec<DirStatus>),
+    /// The reason why the broker has not answered. A later question may succeed.
+    Silent(String),
+    /// The reason why the broker cannot be asked with its own settings.
+    Refused(String),
+}
+
 impl Cluster {
     pub(crate) fn partitions_on(&self, id: i64) -> impl Iterator<Item = &Partition> + Clone {
         self.partitions.iter().filter(move |partition| partition.replicas.contains(&id))
@@ -39,6 +56,17 @@ impl Cluster {
     /// Whether all replicas are on brokers that no machine has, and that are still not registered. No wait gives it a leader.
     pub(crate) fn is_stranded(&self, partition: &Partition, former: &[i64]) -> bool {
         partition.replicas.iter().all(|id| former.contains(id) && !self.brokers.contains_key(id))
+    }
+
+    /// Returns the partitions that have replicas on both brokers.
+    fn list_shared(&self, id: i64, source: i64) -> Vec<SharedPartition<'_>> {
+        let shared =
+            self.partitions_on(id).filter(|partition| partition.replicas.contains(&source));
+        let described = shared.map(|Partition { topic, index, replicas, in_sync, .. }| {
+            let are_all_in_sync = replicas.iter().all(|replica| in_sync.contains(replica));
+            SharedPartition { topic, index: *index, are_all_in_sync }
+        });
+        described.collect()
     }
 
     pub(crate) fn to_model(&self) -> model::Cluster {
@@ -86,6 +114,8 @@ pub(crate) enum Condition {
     Leads(i64),
     /// The broker has no replicas.
     Drained(i64),
+    /// The machine's broker runs no repair that may need the broker with this id.
+    NeedsNoRepairFrom(i64),
 }
 
 impl Condition {
@@ -105,6 +135,7 @@ impl Condition {
                 !cluster.as_ref().is_some_and(is_registered),
                 "the broker is still registered",
             ),
+            (Self::NeedsNoRepairFrom(_), _) if facts.repairs == Repairs::Impossible => None,
             _ if !facts.is_serving => Some("ZooKeeper does not serve".into()),
             (Self::Serving, _) => None,
             (_, None) => Some("ZooKeeper does not list the brokers and partitions".into()),
@@ -127,8 +158,27 @@ impl Condition {
                 let Partition { topic, index, .. } = cluster.partitions_on(id).next()?;
                 Some(format!("broker {id} still has a replica of {topic}-{index}"))
             }
+            (&Self::NeedsNoRepairFrom(source), Some(cluster)) => {
+                describe_repair(facts, cluster, source)
+            }
         }
     }
+}
+
+/// Returns the reason why the machine's broker may still need broker `source`.
+fn describe_repair(facts: &Facts, cluster: &Cluster, source: i64) -> Option<String> {
+    let Some(id) = facts.broker_id() else { return Some("a broker has no id yet".into()) };
+    let (dirs, detail) = match &facts.repairs {
+        Repairs::Answered(dirs) => (
+            Some(dirs.iter().collect()),
+            "kafka-log-dirs.sh --damage shows the repairs, and the brokers' logs name an obstacle",
+        ),
+        Repairs::Silent(reason) | Repairs::Refused(reason) => (None, reason.as_str()),
+        Repairs::NotAsked | Repairs::Impossible => (None, "it was not asked"),
+    };
+
+    let peer = Peer { id: to_model_id(id), dirs, shared: cluster.list_shared(id, source) };
+    Some(format!("{}: {detail}", peer.explain_wait(to_model_id(source))?))
 }
 
 /// Names the partitions in which an awaited replica is not in sync, the worst first.

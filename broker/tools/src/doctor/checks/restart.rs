@@ -2,8 +2,8 @@
 
 use proto_status::cluster::outage::is_same_host;
 use proto_status::cluster::{Server, State};
-use proto_status::doctor::facts::{Facts, Kafka, Kind, LogDir, Partition, Topic, host_of};
-use proto_status::findings::damage::{Range, RangeState};
+use proto_status::doctor::facts::{Facts, Kafka, Kind, Partition, Topic, host_of};
+use proto_status::findings::damage::{Peer, SharedPartition};
 use proto_status::findings::{Finding, Rule};
 
 use super::access::check_kafka_rights;
@@ -59,33 +59,33 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
             format!("each stop of broker {id} stops acks=all on {names}: no replica is spare");
         Rule::Restart.warning(sentence, add_replicas_command(facts, "TOPIC"))
     });
-    [now, always, check_copies(kafka, id), check_ensemble(facts, id)]
-        .into_iter()
-        .flatten()
-        .collect()
+
+    // A broker that hangs would cause both errors, and they have the same remedy.
+    let wait = now.or_else(|| check_copies(kafka, id));
+    [wait, always, check_ensemble(facts, id)].into_iter().flatten().collect()
 }
 
-/// A replica stays in the ISR while it is repaired or copied again, and broker `id` may have its only source.
+/// Reports the first other broker whose repair may need broker `id`.
 fn check_copies(kafka: &Kafka, id: i32) -> Option<Finding> {
-    let own_dirs = kafka.log_dirs.iter().filter(|dir| dir.broker == id);
-    let is_shared =
-        |name: &(String, i32)| own_dirs.clone().any(|dir| dir.partitions.contains_key(name));
-    let is_being_copied = |range: &Range| {
-        range.state == RangeState::Pending && is_shared(&(range.topic.clone(), range.partition))
-    };
-    let may_need_source = |dir: &&LogDir| {
-        let Some(status) = &dir.scrub else { return false };
-
-        // The copy of a compacted log has no range, so the answer does not name its partition.
-        let may_copy_log = status.has_open_work && dir.partitions.keys().any(is_shared);
-        may_copy_log || status.ranges.iter().any(is_being_copied)
-    };
-
-    let other = kafka.log_dirs.iter().filter(|dir| dir.broker != id).find(may_need_source)?.broker;
-    let sentence = format!(
-        "broker {other} still checks or copies a log, and may need the replica of broker {id}"
-    );
+    let mut others = kafka.brokers.keys().filter(|other| **other != id);
+    let sentence = others.find_map(|other| describe_peer(kafka, *other, id).explain_wait(id))?;
     Some(Rule::Restart.error(sentence, format!("kafka-doctor.sh --restart {id} --wait")))
+}
+
+fn describe_peer(kafka: &Kafka, id: i32, source: i32) -> Peer<'_> {
+    let mut shared = Vec::new();
+    for topic in &kafka.topics {
+        for Partition { index, replicas, in_sync, .. } in &topic.partitions {
+            if replicas.contains(&id) && replicas.contains(&source) {
+                let are_all_in_sync = replicas.iter().all(|replica| in_sync.contains(replica));
+                shared.push(SharedPartition { topic: &topic.name, index: *index, are_all_in_sync });
+            }
+        }
+    }
+
+    let own_dirs = kafka.log_dirs.iter().filter(|dir| dir.broker == id);
+    let statuses = own_dirs.filter_map(|dir| dir.scrub.as_ref());
+    Peer { id, dirs: (!kafka.has_failed_probe(id)).then(|| statuses.collect()), shared }
 }
 
 /// Returns the id of the ZooKeeper server on a broker's machine, or `None` if neither the files nor the names show it.

@@ -222,26 +222,39 @@ fn restart_waits_for_a_copy_that_may_need_the_broker() {
         DirStatus { ranges: vec![range], ..DirStatus::default() }
     };
 
-    // the status of broker 1, the topic of broker 2, the broker that stops, and whether it has to wait
-    for (status, topic, id, must_wait) in [
-        (copy(), "test", 2, true),
-        (copy(), "other", 2, false),
-        (copy(), "test", 1, false),
-        (range(RangeState::Pending), "test", 2, true),
-        (range(RangeState::Pending), "other", 2, false),
-        (range(RangeState::Lost), "test", 2, false),
+    // the status of broker 1, the other broker with its partitions, the broker that stops, and whether it has to wait
+    for (status, other, id, must_wait) in [
+        (copy(), 2, 2, true),
+        (copy(), 3, 2, false),
+        (copy(), 2, 1, false),
+        (range(RangeState::Pending), 2, 2, true),
+        (range(RangeState::Pending), 3, 2, false),
+        (range(RangeState::WaitsForReplica), 2, 2, true),
+        (range(RangeState::Lost), 2, 2, false),
     ] {
         let mut facts = sound();
         facts.restart = Some(id);
-        let dirs = &mut kafka(&mut facts).log_dirs;
-        *dirs = vec![dirs[0].clone(); 2];
-        dirs[0].partitions = [(("test".to_owned(), 0), 1)].into();
-        dirs[0].scrub = Some(status);
-        dirs[1].broker = 2;
-        dirs[1].partitions = [((topic.to_owned(), 0), 1)].into();
+        kafka(&mut facts).log_dirs[0].scrub = Some(status);
+        for topic in &mut kafka(&mut facts).topics {
+            topic.partitions[0].replicas = vec![1, other];
+        }
 
         let text = texts(&facts);
-        assert_eq!(text.contains("1 still checks or copies a log"), must_wait, "{topic}: {text}");
+        assert_eq!(text.contains("1 still checks or copies a log"), must_wait, "{other}: {text}");
+    }
+}
+
+#[test]
+fn restart_waits_for_a_broker_whose_repairs_are_unknown() {
+    let mut facts = sound();
+    kafka(&mut facts).silent.insert(1, None);
+    for topic in &mut kafka(&mut facts).topics {
+        topic.settings.as_mut().unwrap().min_in_sync = 1;
+    }
+
+    for (id, must_wait) in [(2, true), (1, false)] {
+        facts.restart = Some(id);
+        assert_eq!(texts(&facts).contains("1 does not say whether it repairs"), must_wait);
     }
 }
 

@@ -18,6 +18,7 @@ mod owner;
 mod pis;
 mod producer;
 mod refusals;
+mod repairs;
 mod tutorial;
 
 use std::fs;

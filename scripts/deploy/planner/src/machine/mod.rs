@@ -9,6 +9,7 @@ mod logs;
 mod notifier;
 mod peers;
 mod processes;
+mod repairs;
 mod servers;
 pub(crate) mod status;
 mod stopped;
@@ -32,7 +33,7 @@ use proto_status::tool::deployment::RECORDS as STATE;
 use crate::Failure;
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Facts, Listener, RestoreMark, Runs, SERVICES};
-use crate::health::Condition;
+use crate::health::{Condition, Repairs};
 use crate::plan::list_member_hosts;
 use crate::settings::{Settings, is_loopback, is_wildcard, join_address};
 
@@ -43,6 +44,8 @@ pub(crate) use sudoers::find_administrators;
 
 const MAX_FILE_BYTES: u64 = 4 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// Each question about repairs needs a login, which may be one at a KDC or an identity provider.
+const REPAIR_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The time in which a server that is only in an election finds its leader.
 const ELECTION_WAIT_S: u64 = 3;
 
@@ -103,7 +106,13 @@ impl Host {
             Condition::InSync { .. }
             | Condition::CaughtUp(_)
             | Condition::Leads(_)
-            | Condition::Drained(_) => self.read_cluster(true),
+            | Condition::Drained(_)
+            | Condition::NeedsNoRepairFrom(_) => self.read_cluster(true),
+        };
+
+        let repairs = match condition {
+            Condition::NeedsNoRepairFrom(_) => self.ask_repairs(cluster.as_ref()),
+            _ => Repairs::NotAsked,
         };
 
         let zookeeper = self.zookeeper.server.clone();
@@ -114,6 +123,7 @@ impl Host {
             is_serving,
             is_leader: state == State::Leader,
             cluster,
+            repairs,
             ..Facts::default()
         }
     }
@@ -256,6 +266,7 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
         cluster_id: host.kafka.read_stored("cluster.id")?,
         ..host.read_health(&Condition::InSync { gone: None, former: Vec::new() })
     };
+    facts.repairs = host.ask_repairs(facts.cluster.as_ref());
 
     let mut ports = peers::CLIENT_PORTS.to_vec();
     if facts.zookeeper.settings.0.keys().filter(|key| key.starts_with("server.")).count() <= 1 {
@@ -289,11 +300,15 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
 /// Returns the reason why the condition does not hold after some seconds.
 pub(crate) fn wait_for(condition: &Condition, seconds: u64) -> Result<Option<String>, Failure> {
     let start = Instant::now();
+    let interval = match condition {
+        Condition::NeedsNoRepairFrom(_) => REPAIR_POLL_INTERVAL,
+        _ => POLL_INTERVAL,
+    };
     loop {
         let missing = condition.find_missing(&Host::read()?.read_health(condition));
         if missing.is_none() || start.elapsed().as_secs() >= seconds {
             return Ok(missing);
         }
-        thread::sleep(POLL_INTERVAL);
+        thread::sleep(interval);
     }
 }

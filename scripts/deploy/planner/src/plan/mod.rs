@@ -2,7 +2,7 @@
 //!
 //! A plan follows only from the facts, so the same command continues an interrupted run. Each plan keeps these rules:
 //!
-//! - A broker that serves restarts only after a wait for all servers and replicas.
+//! - A broker that serves restarts only after a wait for all servers and replicas, and for the repairs that may need it.
 //! - The lists of members on the machines differ in at most one member, so any two quorums have a server in common.
 //! - A ZooKeeper server that has lost its znodes starts only next to a quorum that has them.
 //! - A broker without data gets no setting that would delete records which the others keep.
@@ -23,6 +23,7 @@ mod losses;
 mod members;
 mod new_files;
 mod notifier;
+mod repairs;
 pub(crate) mod report;
 mod restore;
 mod rollout;
@@ -236,6 +237,7 @@ pub(crate) fn plan(machines: &[Machine], options: &Options) -> Result<Plan, Prob
 
     notes.extend(layout.describe_stranded());
     notes.extend(layout.describe_second_outage(&steps));
+    notes.extend(layout.describe_repairs(&steps));
     notes.append(&mut layout.notes);
     Ok(Plan { checks, steps, notes, former_brokers: layout.find_absent_brokers() })
 }

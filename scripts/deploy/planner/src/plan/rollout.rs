@@ -18,6 +18,8 @@ struct Rollout<'a> {
     members: Members,
     needs_keys: Vec<bool>,
     is_set_up: Vec<bool>,
+    /// The brokers that only their restart can mend, so that no wait asks them.
+    broken: Vec<usize>,
     /// The title of the next steps, which appears only if there are any.
     heading: Option<String>,
     steps: Vec<(usize, Step)>,
@@ -31,6 +33,7 @@ pub(super) fn order_steps(layout: &Layout) -> Vec<(usize, Step)> {
         members: layout.members.clone(),
         needs_keys: layout.all().map(|n| copies_keys && layout.part(n) != Part::Leaves).collect(),
         is_set_up: vec![false; layout.machines.len()],
+        broken: Vec::new(),
         heading: None,
         steps: Vec::new(),
     };
@@ -155,6 +158,26 @@ impl Rollout<'_> {
         self.wait(Timeout::Full, conditions);
     }
 
+    /// Waits until no other broker may need this one for a repair.
+    fn wait_for_repairs(&mut self, n: usize) {
+        let layout = self.layout;
+        let may_be_source = self.runs(n, Kafka) && !layout.is_new(n, Kafka);
+        let (true, Some(id)) = (may_be_source, layout.broker_ids[n]) else { return };
+
+        let mut peers = self.present();
+        peers.retain(|m| *m != n && self.runs(*m, Kafka));
+        peers.retain(|m| layout.awaits_repairs_of(*m) && !self.broken.contains(m));
+        let mut added =
+            Vec::from_iter(peers.iter().map(|m| (*m, Condition::NeedsNoRepairFrom(id))));
+
+        // A replica may fall behind during a long repair, so both must hold in one pass.
+        if let Some((_, Step::Wait(Timeout::Full, conditions))) = self.steps.last_mut() {
+            added.retain(|condition| !conditions.contains(condition));
+            conditions.append(&mut added);
+        }
+        self.wait(Timeout::Full, added);
+    }
+
     fn prepare(&mut self) {
         let layout = self.layout;
         self.begin("Preparing");
@@ -275,11 +298,17 @@ impl Rollout<'_> {
     }
 
     fn stop(&mut self, n: usize, service: Service) {
+        if service == Kafka {
+            self.wait_for_repairs(n);
+        }
         self.server(n, service).runs = None;
         self.push(n, Step::Stop(service));
     }
 
     fn restart(&mut self, n: usize, services: Vec<Service>) {
+        if services.contains(&Kafka) {
+            self.wait_for_repairs(n);
+        }
         services.iter().for_each(|service| self.mark_started(n, *service));
         self.push(n, Step::Restart(services));
     }
@@ -368,11 +397,15 @@ impl Rollout<'_> {
                 self.start(n, Kafka);
             }
         }
+
+        self.broken.clone_from(&broken);
         for n in broken {
             self.install(n);
             self.restart(n, vec![Kafka]);
             self.wait(Timeout::Optional, vec![(n, Condition::Registered)]);
         }
+        self.broken.clear();
+
         for n in layout.remaining().into_iter().filter(|n| !layout.find_lost_topics(*n).is_empty())
         {
             self.wait(Timeout::Full, vec![(n, Condition::Registered)]);
@@ -427,7 +460,9 @@ impl Rollout<'_> {
                 continue;
             }
 
+            // A machine keeps its files during a long repair. A drop-in may let the broker stop together with ZooKeeper.
             self.settle();
+            self.wait_for_repairs(n);
             self.install(n);
             self.configure(n, edit);
 
@@ -598,6 +633,7 @@ impl Rollout<'_> {
             self.begin(heading);
             for n in self.present() {
                 self.settle();
+                self.wait_for_repairs(n);
                 self.push(n, Step::CopyKeys(keys));
                 self.restart(n, SERVICES.to_vec());
             }

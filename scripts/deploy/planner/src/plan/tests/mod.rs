@@ -4,6 +4,7 @@ mod migrated;
 mod model;
 mod one_command;
 mod random;
+mod repairs;
 mod slips;
 
 use super::{Step, plan};

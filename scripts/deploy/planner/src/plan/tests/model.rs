@@ -6,7 +6,7 @@ use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{
     Facts, Goal, Machine, Options, Part, RestoreMark, Runs, SERVICES, Service, WayBack,
 };
-use crate::health::{Cluster, Partition};
+use crate::health::{Cluster, Partition, Repairs};
 use crate::plan::security::{Stage, principal, read_stage};
 use crate::plan::{Edit, Keys, Problems, Step, Timeout, members, plan};
 use crate::settings::Settings;
@@ -30,6 +30,7 @@ impl Pi {
             identity: n.to_string(),
             has_curl: true,
             has_sudo: true,
+            repairs: Repairs::Answered(Vec::new()),
             own_addresses: vec![format!("10.0.0.{n}")],
             ..Facts::default()
         };
@@ -128,7 +129,7 @@ impl World {
     pub(super) fn stop(&mut self, n: usize, service: Service) {
         self.facts(n).server_mut(service).runs = None;
         self.facts(n).is_serving &= service == Kafka;
-        if let Some(id) = self.facts(n).broker_id().filter(|_| service == Kafka) {
+        if let Some(id) = service.pick(None, self.facts(n).broker_id()) {
             self.cluster.brokers.remove(&id);
             self.cluster
                 .partitions
@@ -376,7 +377,7 @@ impl World {
     }
 
     fn stop_safely(&mut self, n: usize, service: Service) {
-        let id = self.facts(n).broker_id().filter(|_| service == Kafka).unwrap_or(-1);
+        let id = service.pick(None, self.facts(n).broker_id()).unwrap_or(-1);
         let dead = self.named.iter().filter(|(m, _)| self.pis[*m].machine.is_unreachable).count();
         for one in self.cluster.partitions.iter().filter(|one| one.in_sync.contains(&id)) {
             assert!(

@@ -32,7 +32,7 @@ replaces Apache's servers. It keeps data and your lines in the configuration, an
   --drop-old-authority  with --secure: lets the servers use and trust only that new authority
   --notify URL          posts lasting faults to a topic of ntfy, or to a Slack-style webhook. "-" reads the URL, and "off" ends this
   --add HOST            adds a machine and gives it replicas. Repeat the option for each new machine
-  --remove HOST         moves all replicas away from a machine, and takes it out of the cluster
+  --remove HOST         moves all replicas away from a machine, takes it out of the cluster, and deletes its private keys
   --remove-client NAME  revokes a certificate of add-client.sh, and removes its ACLs
   --accept-system-disk  lets a new card or a restore keep data on the system's disk, where the cluster has a separate one
   --reset-clones        gives each machine with a copy of another one's card its own ids and data
@@ -211,6 +211,8 @@ if is_wished --backup; then
   report_backup
   exit 0
 fi
+
+[ ${#leaving[@]} = 0 ] || withdraw_keys ${#remaining[@]}
 
 has_errors=no
 print_verdict || has_errors=yes

@@ -153,6 +153,18 @@ make_revocations() {
   has_revocations=yes
 }
 
+# ZooKeeper accepts each certificate of the machines' authority, also that of a machine that has left.
+withdraw_keys() { # number
+  local count=0 name=${names[$1]}
+  [ -z "${planners[$1]:-}" ] || count=$(call "$1" delete_keys) || count=0
+  if [ "$count" != 0 ]; then
+    say "Note: The private keys of deploy.sh are deleted on $name. Its records, znodes and settings are still there."
+  elif [[ $(call 0 print_secured_lines) == *ssl.keystore.location=* ]]; then
+    say "Warning: This run has deleted no private key on $name. If it still has one, ZooKeeper accepts it: erase that card." \
+      "If you no longer have the card, change the authority: see \"Replace lost keys\" in docs/guide/security.md"
+  fi
+}
+
 # ZooKeeper does not trust the authority of add-client.sh, because its clients can change the ACLs.
 give_keys() { # number, Trust|Certificate|All
   local tls=/opt/kafka/config/tls zookeeper=$work/given/zookeeper.tls kafka=$work/given/kafka.tls

@@ -109,6 +109,8 @@ run_steps() { # line...
         ;;
       progress) progress "$n" "$rest" ;;
       begin)
+        [ "$dry_run" = no ] || [ ${#leaving[@]} = 0 ] ||
+          say "Note: If ${leaving[0]##*@} answers, the last step deletes any private keys that deploy.sh has given to it."
         [ "$dry_run" = no ] || exit 0
         has_begun=yes
         is_removal || record_cluster

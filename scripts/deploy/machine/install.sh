@@ -196,6 +196,29 @@ install_keys() { # Trust|Certificate|All
   done
 }
 
+# Deletes the private keys of a machine that has left its cluster, with their copies. Prints the number of these files.
+delete_keys() {
+  local service folder
+  find_servers
+  [ -z "${server[zookeeper.pid]}${server[kafka.pid]}" ] || fail "a server still runs there"
+  for service in zookeeper kafka; do
+    for folder in "${tls[$service]}" "${tls[$service]}".clone.*; do
+      [ ! -e "$folder" ] || delete_keys_in "$folder" || exit
+    done
+  done | wc -l
+}
+
+delete_keys_in() ( # folder
+  enter_folder "$1" || exit
+  for file in ./server.pem*; do
+    [ -f "$file" ] && [ ! -L "$file" ] || continue
+    # Premise: an authority of secure.sh has issued the certificate, so that script can replace it. No server uses it.
+    [[ $(sed -n '/BEGIN CERT/,/END CERT/ { /-----/!p }' "$file" | base64 -di 2> /dev/null | tr -d '\0') == *'authority of '* ]] || continue
+    rm -v "$file" || exit
+  done
+  sync .
+)
+
 # Creates the folders of data and logs. A folder with files keeps its owner.
 make_folders() { # service
   local folder user

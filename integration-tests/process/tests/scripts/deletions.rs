@@ -137,3 +137,22 @@ fn deployment_keeps_the_keys_that_it_replaces() {
     assert_eq!(fs::read_to_string(root.join("tls/server.pem")).unwrap(), "new");
     assert_kept(root, &["tls/server.pem.before-deploy"]);
 }
+
+#[test]
+fn removed_machine_loses_only_the_keys_that_can_be_made_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let root = dir.path();
+    let own = ["tls/server.pem.before-deploy", "tls/own.pem"];
+    write_files(root, &own);
+    let script = r#""$0/../../secure.sh" keys pi1 > /dev/null; mkdir tls.clone.1
+        for file in tls/server.pem{,.before-deploy.~1~} tls.clone.1/server.pem; do cp keys/pi1/server.pem $file; done
+        . "$0/servers.sh"; . "$0/files.sh"; . "$0/install.sh"; tls=([zookeeper]=$PWD/none [kafka]=$PWD/tls)
+        find_servers() { :; }
+        server=([zookeeper.pid]= [kafka.pid]=7); (delete_keys) || test -e tls/server.pem
+        server[kafka.pid]=; delete_keys; grep -rl PRIVATE tls* || true"#;
+    let mut delete = Command::new("bash");
+    delete.args(["-euo", "pipefail", "-c", script]).arg(repo_root().join("scripts/deploy/machine"));
+    delete.current_dir(root);
+    assert_eq!(run(delete, b"").success(), "3\n");
+    assert_kept(root, &own);
+}

@@ -296,6 +296,28 @@ fn cluster_grows_from_one_machine_to_five_and_shrinks_to_three() {
 }
 
 #[test]
+#[ignore = "four machines"]
+fn removed_machine_has_no_keys_and_can_join_again() {
+    let Some(mut life) = Life::begin(4, 4, true) else { return };
+    life.members.pop();
+    let log = life.pis.deploy_line(&life.line("--remove pi-node16"), 0);
+    assert!(log.contains("are deleted on pi-node16"));
+    life.pis.on(3, "! grep -rl 'BEGIN PRIVATE KEY' /opt/kafka/config /opt/zookeeper/conf");
+
+    life.version = 2;
+    life.pis.deploy_line(&life.line("--add pi-node16"), 0);
+
+    life.pis.replace_disk(3);
+    life.pis.on(3, "rm /etc/ssh/test_keys");
+    wait_until("the session of the dead broker to end", || {
+        life.pis.on(0, "zookeeper-shell.sh localhost:2181 ls /brokers/ids").contains("[1, 2, 3]")
+    });
+    let log = life.pis.deploy_line(&life.line("--remove pi-node16"), 0);
+    assert!(log.contains("has deleted no private key on pi-node16"));
+    life.end();
+}
+
+#[test]
 #[ignore = "further ways through deploy.sh"]
 fn removed_client_and_lost_authority_are_refused() {
     let Some(mut life) = Life::begin(3, 3, true) else { return };

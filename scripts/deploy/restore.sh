@@ -88,13 +88,13 @@ check_folders() { # number, broker id, folder...
   check "$1" check_restore "$restored_id" "$size" "${@:3}"
 }
 
-print_saved_revocations() { # name of a machine
-  local file=$last_run/machines/$1.tar member=./kafka/tls/revoked.pem
-  ! tar -tf "$file" $member &> /dev/null || tar -xOf "$file" $member
+print_saved_revocations() { # a machine's archive
+  local member=./kafka/tls/revoked.pem
+  ! tar -tf "$1" $member &> /dev/null || tar -xOf "$1" $member
 }
 
 restore_keys() {
-  local folder name servers
+  local folder name servers run file
   if [ ! -e "$keys/authority.pem" ]; then
     # The authority is last, so that an interrupted copy is repeated.
     (umask 077; mkdir -p "$keys")
@@ -102,9 +102,17 @@ restore_keys() {
     install -m 600 "$last_run/keys/authority.pem" "$keys"
   fi
 
-  # The machines and the folder of the keys may know later revocations than the backup.
   for name in "${names[@]}"; do
-    print_saved_revocations "$name" | import_revocations "the backup" > "$work/$name.other-lists"
+    print_saved_revocations "$last_run/machines/$name.tar" | import_revocations "the backup" > "$work/$name.other-lists"
+  done
+
+  # Later runs, the machines and the folder of the keys may know later revocations. A damaged run must not prevent the restore.
+  for run in "${all_runs[@]}"; do
+    [[ $run > $last_run ]] || continue
+    for file in "$run"/machines/*.tar; do
+      print_saved_revocations "$file" | import_revocations "$file" &> /dev/null ||
+        say "Warning: The revocations in $file cannot be read. If you have removed a client after the restored run, remove it again."
+    done
   done
   collect_revocations
   [ -z "$(cat "$keys"/{,users/}.revoked/* 2> /dev/null)" ] || make_revocations

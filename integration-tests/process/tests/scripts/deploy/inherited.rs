@@ -4,10 +4,19 @@ use harness::proc::{repo_root, run, wait_until};
 
 use super::pis::{Pis, shell};
 
+#[track_caller]
+fn assert_client_is_revoked(pis: &Pis) {
+    let list = "kafka-topics --bootstrap-server pi-node13:9093 --command-config lost/client.properties --list";
+    assert!(!run(pis.tool(list), b"").status.success());
+    wait_until("the reason", || {
+        pis.on(0, "journalctl -u kafka").contains("was revoked, according to")
+    });
+}
+
 #[test]
 #[ignore = "further ways through deploy.sh"]
 fn revocation_outlasts_older_keys_and_a_restore_over_the_cluster() {
-    let Some(pis) = Pis::boot_some(1) else { return };
+    let Some(mut pis) = Pis::boot_some(1) else { return };
     pis.pack();
     let deploy = |options: &str| pis.deploy_line(&format!("pi-node13 --packages 1 {options}"), 0);
     let add_client = |line: &str| run(pis.script("add-client.sh", line), b"");
@@ -33,11 +42,14 @@ fn revocation_outlasts_older_keys_and_a_restore_over_the_cluster() {
     shell("rm -r keys", &pis.path(""));
     pis.on(0, "systemctl disable --now kafka zookeeper; find /opt/{kafka,zookeeper}_data -mindepth 1 -delete");
     assert!(deploy("--restore backup").contains("Notifications are off"));
-    let list = "kafka-topics --bootstrap-server pi-node13:9093 --command-config lost/client.properties --list";
-    assert!(!run(pis.tool(list), b"").status.success());
-    wait_until("the reason", || {
-        pis.on(0, "journalctl -u kafka").contains("was revoked, according to")
-    });
+    assert_client_is_revoked(&pis);
+
+    // Now only a later run of the backup knows of the removal.
+    deploy("--backup backup");
+    shell("rm -r keys", &pis.path(""));
+    pis.replace_disk(0);
+    pis.deploy_line("pi-node13 --packages 1 --restore backup --run 1", 0);
+    assert_client_is_revoked(&pis);
 }
 
 const PREPARE_CARD: &str =

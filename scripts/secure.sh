@@ -232,6 +232,15 @@ client_lines() { # key store, trust store
   printf '%s\n' security.protocol=SSL ssl.keystore.type=PEM "ssl.keystore.location=$1" ssl.truststore.type=PEM "ssl.truststore.location=$2"
 }
 
+# Gives the authority of Kafka's clients to the apply.sh of each machine, whichever of the two was made first.
+share_users_authority() { # the folder of the machines
+  local script
+  [ -s "$1/users/authority.pem" ] || return 0
+  for script in "$1"/*/apply.sh; do
+    [ ! -e "$script" ] || cp "$1/users/authority.pem" "${script%/*}/users-authority.pem"
+  done
+}
+
 prefix_value=$(property_value "$prefix")
 folder_value=$(property_value "$folder")
 if [ $for_users = yes ]; then
@@ -241,6 +250,7 @@ if [ $for_users = yes ]; then
     cp "$folder/../authority.pem" "$folder/$name/"
     client_lines "$folder_value/$name"/{client,authority}.pem > "$folder/$name/client.properties"
   done
+  share_users_authority "${folder%/*}"
   exit 0
 fi
 
@@ -269,7 +279,7 @@ set -eu
 cd "\$(dirname "\$0")"
 $file_functions
 
-apply() { # configuration, lines, a folder of the service's user
+apply() { # configuration, lines, a folder of the service's user, the trust store
   if [ ! -f "\$1" ]; then
     printf '%s is missing: nothing to change\n' "\$1" >&2
     return
@@ -277,7 +287,7 @@ apply() { # configuration, lines, a folder of the service's user
   owner=
   if [ -d "\$3" ]; then owner=\$(stat -L -c %u:%g "\$3"); fi
   read_file "\$1" > "\$next"
-  copy_keys "\$(dirname "\$1")/tls" "\$owner" .former "\$PWD/server.pem" "\$PWD/authority.pem"
+  copy_keys "\$(dirname "\$1")/tls" "\$owner" .former "\$PWD/server.pem" "\$4"
   cut -d= -f1 "\$2" | while read -r key; do
     sed -i "s/^[[:blank:]]*\$(echo "\$key" | sed 's/[.]/[.]/g')[[:blank:]]*=/# &/" "\$next"
   done
@@ -285,13 +295,20 @@ apply() { # configuration, lines, a folder of the service's user
   replace_file "\$1" < "\$next"
   printf '%s has TLS.\n' "\$1"
 }
-next=\$(mktemp)
-trap 'rm "\$next"' EXIT
+work=\$(mktemp -d)
+next=\$work/next
+trap 'rm -r "\$work"' EXIT
+
+# ZooKeeper does not trust the authority of Kafka's clients, because its own clients can change the ACLs.
+cat authority.pem > "\$work/authority.pem"
+[ ! -e users-authority.pem ] || cat users-authority.pem >> "\$work/authority.pem"
+
 prefix=$(shell_word "$prefix")
-apply "\$prefix/zookeeper/conf/zoo.cfg" zoo.cfg.tls "\$prefix/zookeeper_data"
-apply "\$prefix/kafka/config/server.properties" server.properties.tls "\$prefix/kafka_data"
+apply "\$prefix/zookeeper/conf/zoo.cfg" zoo.cfg.tls "\$prefix/zookeeper_data" "\$PWD/authority.pem"
+apply "\$prefix/kafka/config/server.properties" server.properties.tls "\$prefix/kafka_data" "\$work/authority.pem"
 APPLY
 done
+share_users_authority "$folder"
 
 mkdir -p "$folder/client"
 # No host has a name below .invalid, so no server takes this certificate for that of a member.

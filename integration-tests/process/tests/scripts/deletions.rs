@@ -156,3 +156,19 @@ fn removed_machine_loses_only_the_keys_that_can_be_made_again() {
     assert_eq!(run(delete, b"").success(), "3\n");
     assert_kept(root, &own);
 }
+
+#[test]
+fn brokers_keep_the_authority_of_their_clients() {
+    let dir = tempfile::tempdir().unwrap();
+    write_files(dir.path(), &["kafka/config/server.properties", "zookeeper/conf/zoo.cfg"]);
+    let script = r#""$0" --prefix "$PWD" keys pi1; "$0" --users keys importer; "$0" --prefix "$PWD" keys pi2
+        for pi in pi1 pi2; do
+          sh keys/$pi/apply.sh
+          cat keys/{,users/}authority.pem | cmp - kafka/config/tls/authority.pem
+          cmp keys/authority.pem zookeeper/conf/tls/authority.pem
+        done"#;
+    let mut secure = Command::new("bash");
+    secure.args(["-euc", script]).arg(repo_root().join("scripts/secure.sh"));
+    secure.current_dir(dir.path());
+    run(secure, b"").success();
+}

@@ -1,11 +1,13 @@
 //! Orders the steps. `Rollout` tracks the state that the machines have after the steps so far.
 
+mod removal;
+
 use proto::kafka::listener::{split_listener, split_listeners};
 
 use super::layout::Layout;
 use super::members::{self, Members};
 use super::new_files::REPLICA_KEYS;
-use super::security::{REVOCATIONS_KEY, STAGES, Stage, Trust, add_lines_for_apache, principal};
+use super::security::{REVOCATIONS_KEY, STAGES, Stage, Trust, principal};
 use super::{Edit, Keys, Step, Timeout};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Goal, Machine, Part, Runs, SERVICES, Server, Service};
@@ -668,62 +670,5 @@ impl Rollout<'_> {
         self.roll_brokers("Closing its connections", |settings| {
             settings.set(REVOCATIONS_KEY, Kafka.tls_file("revoked.pem"))
         });
-    }
-
-    fn go_back(&mut self) {
-        self.begin("Going back to Apache's servers, one machine at a time");
-        let is_complete = |n: &usize| SERVICES.iter().all(|service| self.runs(*n, *service));
-        let (complete, stopped): (Vec<usize>, Vec<usize>) =
-            self.present().into_iter().partition(is_complete);
-
-        // Stopped servers start first, with the programs that their machine has.
-        for service in SERVICES {
-            for &n in &stopped {
-                self.machines[n].offered = None;
-                match self.machines[n].installed {
-                    Some(_) => self.start(n, service),
-                    None => self.start_apache(n, service),
-                }
-            }
-            self.wait_for_quorum(&self.present());
-        }
-
-        for n in stopped
-            .into_iter()
-            .chain(complete)
-            .filter(|n| self.layout.machines[*n].installed.is_some())
-        {
-            let edit = self.edit(n, |_, settings| {
-                if settings.get("secureClientPort").is_some() {
-                    add_lines_for_apache(settings);
-                }
-            });
-            self.configure(n, edit);
-            self.settle();
-            [Kafka, ZooKeeper].into_iter().for_each(|service| self.stop(n, service));
-            self.push(n, Step::Uninstall);
-            self.start_apache(n, ZooKeeper);
-            self.wait_for_quorum(&[n]);
-            self.start_apache(n, Kafka);
-        }
-        self.settle();
-    }
-
-    fn start_apache(&mut self, n: usize, service: Service) {
-        let server = self.server(n, service);
-        if let (None, Some(way)) = (server.runs, server.way_back.clone()) {
-            server.runs = Some(Runs::Apache);
-            self.push(n, Step::StartApache(service, way));
-        }
-    }
-
-    fn uninstall(&mut self) {
-        let installed = self.layout.select(|n| self.machines[n].installed.is_some());
-        self.begin("Removing the package");
-        // A broker needs ZooKeeper for a clean shutdown.
-        for service in [Kafka, ZooKeeper] {
-            installed.iter().for_each(|n| self.stop(*n, service));
-        }
-        installed.iter().for_each(|n| self.push(*n, Step::Uninstall));
     }
 }

@@ -386,7 +386,12 @@ impl Rollout<'_> {
         let layout = self.layout;
 
         // Restored znodes have the sessions of the former brokers, which must expire first.
-        let stopped = self.restored().into_iter().filter(|n| !self.runs(*n, Kafka));
+        // The session of a dead card would make its lost partitions look as if they had a leader.
+        let mut replaced = self.restored();
+        replaced.extend(
+            layout.remaining().into_iter().filter(|n| !layout.find_lost_topics(*n).is_empty()),
+        );
+        let stopped = replaced.into_iter().filter(|n| !self.runs(*n, Kafka));
         self.wait(Timeout::Full, stopped.map(|n| (n, Condition::Unregistered)).collect());
 
         for n in self.present() {

@@ -317,7 +317,7 @@ impl Acceptor {
     }
 
     async fn accept_all(&mut self, listener: &mut Listener) {
-        let mut reconfigured = self.broker.watch_config();
+        let mut reconfigured = self.broker.settings.watch_config();
         loop {
             self.wait_for_room(&mut reconfigured).await;
             let accepted = tokio::select! {

@@ -52,7 +52,7 @@ impl Secure {
 
     /// Has changed files read again, and certificates that end soon warned about and measured.
     pub(super) fn watch_certificates(&self, broker: &Broker, meters: &ListenerMeters) {
-        broker.add_acceptor(&self.listener, self.acceptor.clone());
+        broker.access.add_acceptor(&self.listener, self.acceptor.clone());
         meters.set_tls(self.acceptor.clone());
         self.acceptor.live().spawn_reloader();
     }

@@ -15,7 +15,8 @@ use broker_cluster::dial::Timeouts;
 use broker_cluster::replication::fetcher::dial_peer;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
-use broker_service::service::{Broker, catch_up};
+use broker_service::service::Broker;
+use broker_service::service::cluster::catch_up;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::metrics::BrokerState;
 use proto::kafka::messages::controlled_shutdown::ControlledShutdownRequest;
@@ -84,7 +85,7 @@ pub(crate) async fn shut_down(
     }
 
     if let Some(logs) = broker.replicas.take_logs().await {
-        let epoch = broker.epoch();
+        let epoch = broker.cluster.epoch();
         let inventory = broker.replicas.inventory().cloned();
         let close = move || {
             // The folder is still locked, so a session of this boot in the file is this run's.
@@ -122,8 +123,8 @@ async fn controlled_shutdown(broker: &Arc<Broker>) {
         hand_over(broker, &awaited).await;
 
         // If ZooKeeper loses its quorum with this machine, no further controller tells the brokers the new states.
-        if broker.is_controller() {
-            let _ = timeout(ANNOUNCE_TIMEOUT, catch_up::wait_for_cluster(broker)).await;
+        if broker.cluster.is_controller() {
+            let _ = timeout(ANNOUNCE_TIMEOUT, catch_up::wait_for_cluster(&broker.cluster)).await;
         }
     };
     tokio::select! {
@@ -261,13 +262,13 @@ async fn probe(broker: Arc<Broker>, zookeeper: ZkClient, id: i32) -> bool {
 /// Connects to another broker, and waits for its versions.
 async fn connect(broker: &Broker, id: i32) -> Result<Connection, String> {
     let timeouts = Timeouts::from_config(&broker.config());
-    let dialled = dial_peer(broker, BrokerId(id), &broker.id.to_string(), timeouts).await;
+    let dialled = dial_peer(&*broker.cluster, BrokerId(id), &broker.id.to_string(), timeouts).await;
     dialled.map_err(|why| format!("broker {id}: {why}"))
 }
 
 /// The leaderships that have not moved.
 async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, String> {
-    if broker.is_controller() {
+    if broker.cluster.is_controller() {
         let limit = Timeouts::from_config(&broker.config()).answer;
         let answer = timeout(limit, ask_own_controller(broker)).await;
         return answer.map_err(|_| format!("no answer within {} ms", limit.as_millis()))?;
@@ -277,7 +278,7 @@ async fn ask_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>, Str
     let connection = connect(broker, controller).await?;
     let request = ControlledShutdownRequest {
         broker_id: broker.id,
-        broker_epoch: broker.epoch().get(),
+        broker_epoch: broker.cluster.epoch().get(),
         ..Default::default()
     };
     let answer = connection.call(&request).await.map_err(|e| e.to_string())?;
@@ -296,10 +297,10 @@ async fn ask_own_controller(broker: &Arc<Broker>) -> Result<Vec<TopicPartition>,
     let (answer, answered) = oneshot::channel();
     let command = ControllerRequest::ControlledShutdown {
         broker: BrokerId(broker.id),
-        broker_epoch: broker.epoch(),
+        broker_epoch: broker.cluster.epoch(),
         answer,
     };
-    let sent = broker.membership.send(command).await;
+    let sent = broker.cluster.membership.send(command).await;
     sent.map_err(|e| e.to_string())?;
 
     match answered.await {

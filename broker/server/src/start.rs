@@ -57,8 +57,11 @@ use broker_cluster::txn::producer_id_blocks::skip_used_ids;
 use broker_cluster::txn::{ProducerIds, ZkBlocks};
 use broker_net::Net;
 use broker_service::service::coordinators::{attach_groups, attach_transactions};
-use broker_service::service::local_logs::BrokerLogs;
-use broker_service::service::{Broker, isr};
+use broker_service::service::recovery::local_logs::BrokerLogs;
+use broker_service::service::Broker;
+use broker_service::service::cluster::first_metadata;
+use broker_service::service::leadership::{full_disk, isr};
+use broker_service::service::recovery::{deleted_topics, repair};
 
 pub use crate::addresses::own_hosts;
 pub use check::{check, is_known_key};
@@ -445,13 +448,13 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
 
     let _ = broker.metrics.zookeeper_latency.set(client_config.latency.clone());
     if let Some(tls) = &client_config.tls {
-        let _ = broker.zookeeper_tls.set(tls.clone());
+        let _ = broker.cluster.zookeeper_tls.set(tls.clone());
     }
 
     broker.replicas.set_inventory(inventory.clone());
-    broker.set_all_topic_overrides(overrides);
+    broker.settings.set_all_topic_overrides(overrides);
     if let Some(position) = position {
-        broker.applied_notifications.set(paths::CONFIG_CHANGES, position);
+        broker.settings.applied_notifications.set(paths::CONFIG_CHANGES, position);
     }
     configs::follow(&broker, unknown_settings);
     broker.shards().clock().restore(&clock_note, now_ms());
@@ -465,14 +468,14 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
     }
 
     acls::load(&broker, &client).await?;
-    broker.voters_guard.load(&client, &of_file).await.map_err(to_start_error)?;
+    broker.access.voters_guard.load(&client, &of_file).await.map_err(to_start_error)?;
     tokens::load(&broker, &client).await.map_err(to_start_error)?;
 
     start_services(&broker, &net);
 
     let (stop, stopped) = watch::channel(false);
     let (started, is_started) = oneshot::channel();
-    let logs = BrokerLogs { broker: broker.clone(), inventory, failed_dirs: failures.clone() };
+    let logs = BrokerLogs { recovery: broker.recovery.clone(), roles_changed: broker.roles.changed.clone(), inventory, failed_dirs: failures.clone() };
     let membership = ClusterMembership {
         elections: Arc::new(logs.elections().into()),
         logs: Arc::new(logs),
@@ -496,22 +499,23 @@ fn start_services(broker: &Arc<Broker>, net: &Net) {
     let id = broker.id;
     let access = broker.clone();
     let blocks = ZkBlocks::new(id, Box::new(move || access.zk.client().ok()));
-    let _ = broker.producer_ids.set(ProducerIds::new(Box::new(blocks)));
-    let groups = attach_groups(broker);
-    let transactions = attach_transactions(broker);
+    let _ = broker.coordinators.producer_ids.set(ProducerIds::new(Box::new(blocks)));
+    let groups = attach_groups(&broker.coordinators);
+    let transactions = attach_transactions(&broker.coordinators);
     broker.replicas.set_listeners(vec![Box::new(groups), Box::new(transactions)]);
 
-    let fetchers =
-        Fetchers::new(BrokerId(id), broker.clone(), broker.shards().clone(), net.threads());
+    let cluster = &broker.cluster;
+    let shards = broker.shards();
+    let fetchers = Fetchers::new(BrokerId(id), cluster.clone(), shards.clone(), net.threads());
     broker.replicas.fetch_with(fetchers);
-    isr::start(broker);
-    broker_service::service::full_disk::start(broker);
-    broker_service::service::repair::start(broker);
-    broker_service::service::first_metadata::start(broker);
-    spawn_task(broker_service::service::deleted_topics::watch_outages(broker.clone()));
+    isr::start(&broker.leadership, cluster.clone(), shards.clone(), broker.metrics.clone());
+    full_disk::start(cluster.clone(), broker.replicas.clone());
+    repair::start(&broker.recovery);
+    first_metadata::start(cluster);
+    spawn_task(deleted_topics::watch_outages(broker.recovery.clone()));
 
-    let recovering = broker.clone();
-    spawn_task(async move { recovering.serve_deferred().await });
+    let roles = broker.roles.clone();
+    spawn_task(async move { roles.serve_deferred().await });
 }
 
 /// Waits for the registration, and logs that the broker serves.
@@ -533,7 +537,7 @@ async fn wait_until_started(
     info!(target: proto_runtime::logging::STARTUP, "[KafkaServer id={id}] started");
     monitor::serve::start(broker).await;
     monitor::exporter::start(broker);
-    if let Some(ids) = broker.producer_ids.get() {
+    if let Some(ids) = broker.coordinators.producer_ids.get() {
         ids.prefetch_block().await;
     }
 

@@ -11,7 +11,7 @@ use crate::start_error::{StartError, to_start_error};
 
 /// Reads the ACLs before the first request, and warns where they keep out this broker itself.
 pub(crate) async fn load(broker: &Broker, client: &ZkClient) -> Result<(), StartError> {
-    let Some(control) = &broker.access else {
+    let Some(control) = &broker.access.acls else {
         return Ok(());
     };
 

@@ -14,7 +14,7 @@ use broker_common::zk::controllers::{self, RecordError};
 use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{access, json, paths, quotas};
 use broker_service::service::Broker;
-use broker_service::service::stored_settings::{broker_entities, is_of_logs, topic_entity};
+use broker_service::service::settings::stored_settings::{broker_entities, is_of_logs, topic_entity};
 use broker_storage::threads::spawn_task;
 use bytes::Bytes;
 use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
@@ -49,9 +49,9 @@ pub(crate) async fn load_topics(
 pub(crate) async fn reload_topics(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
     let stored = access::unless_refused(access::children(client, "/config/topics", false).await)?;
     let mut names: BTreeSet<String> = stored.into_iter().flatten().collect();
-    names.extend(broker.all_topic_overrides().keys().cloned());
+    names.extend(broker.settings.all_topic_overrides().keys().cloned());
     names.extend(hosted_topics(broker).iter().map(|topic| (**topic).to_owned()));
-    let reads = names.iter().map(|name| broker.read_topic_settings(client, name));
+    let reads = names.iter().map(|name| broker.settings.read_topic_settings(client, name));
     try_join_bounded(reads.collect()).await.map(drop)
 }
 
@@ -63,22 +63,22 @@ fn hosted_topics(broker: &Broker) -> BTreeSet<Arc<str>> {
 /// has found of the settings of all brokers, and of this one.
 pub(crate) fn follow(broker: &Arc<Broker>, unknown: [Option<Unknown>; 2]) {
     for (entity, why) in broker_entities(broker.id).iter().zip(unknown) {
-        broker.stored_settings.set_unknown(entity, why);
+        broker.settings.stored.set_unknown(entity, why);
     }
 
     let updating = broker.clone();
     let reading = broker.clone();
     spawn_task(async move {
         loop {
-            for (topic, _pending) in updating.stored_settings.take_outdated().await {
+            for (topic, _pending) in updating.settings.stored.take_outdated().await {
                 update_logs(&updating, updating.replicas.hosted_partitions_of(&topic));
             }
         }
     });
     spawn_task(async move {
         loop {
-            reading.stored_settings.wait_for_unknown().await;
-            let count = reading.stored_settings.unknown_entities().len();
+            reading.settings.stored.wait_for_unknown().await;
+            let count = reading.settings.stored.unknown_entities().len();
             let count = u32::try_from(count).unwrap_or(u32::MAX);
             tokio::time::sleep(REREAD_PAUSE + REREAD_PAUSE_PER_ZNODE * count).await;
             if let Ok(client) = reading.zk.client() {
@@ -90,10 +90,10 @@ pub(crate) fn follow(broker: &Arc<Broker>, unknown: [Option<Unknown>; 2]) {
 }
 
 async fn reread_unknown(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
-    let known = &broker.stored_settings;
+    let known = &broker.settings.stored;
     for entity in known.unknown_entities().into_iter().filter(|entity| is_of_logs(entity)) {
         if let Some(topic) = entity.strip_prefix("topics/") {
-            broker.read_topic_settings(client, topic).await?;
+            broker.settings.read_topic_settings(client, topic).await?;
         } else if settings::read(client, &entity).await?.err() != known.why_unknown(&entity) {
             reload_broker(client, broker).await?;
         }
@@ -108,7 +108,7 @@ async fn reread_unknown(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), E
                 && broker.metadata.load().topic(topic).is_none()
         };
         if let Some(topic) = topic.filter(is_gone) {
-            broker.adopt_topic_settings(topic, Ok(TopicOverrides::new()));
+            broker.settings.adopt_topic_settings(topic, Ok(TopicOverrides::new()));
         }
     }
     Ok(())
@@ -116,7 +116,7 @@ async fn reread_unknown(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), E
 
 /// Reads the settings of all users, clients, addresses and groups, and forgets those that are deleted.
 pub(crate) async fn load_clients(client: &ZkClient, broker: &Broker) -> Result<(), Error> {
-    let mut entities = broker.stored_settings.client_entities();
+    let mut entities = broker.settings.stored.client_entities();
     entities.extend(quotas::list_all(client).await?);
     let reads = entities.iter().map(|entity| read_client(client, broker, entity));
     try_join_bounded(reads.collect()).await.map(drop)
@@ -124,7 +124,7 @@ pub(crate) async fn load_clients(client: &ZkClient, broker: &Broker) -> Result<(
 
 /// Looks whether the refused znode of a user, client, address or group may be read now. It may have been a folder of others.
 pub(super) async fn retry_clients(client: &ZkClient, broker: &Broker) -> Result<(), Error> {
-    let mut refused = broker.stored_settings.unknown_entities();
+    let mut refused = broker.settings.stored.unknown_entities();
     refused.retain(|entity| !is_of_logs(entity));
     let reads = refused.iter().map(|entity| settings::read(client, entity));
     let found = try_join_bounded(reads.collect()).await?;
@@ -141,12 +141,12 @@ async fn read_client(client: &ZkClient, broker: &Broker, entity: &str) -> Result
     let is_refused = node.is_none();
     let config = node.flatten().map(|(data, _)| json::decode_config(&data)).unwrap_or_default();
 
-    broker.stored_settings.record_client(entity, is_refused || !config.is_empty());
-    broker.stored_settings.set_unknown(entity, is_refused.then_some(Unknown::Refused));
-    set_user(&mut broker.scram_users(), entity, &config);
+    broker.settings.stored.record_client(entity, is_refused || !config.is_empty());
+    broker.settings.stored.set_unknown(entity, is_refused.then_some(Unknown::Refused));
+    set_user(&mut broker.access.scram_users(), entity, &config);
     match entity.split_once('/') {
         _ if is_refused => {}
-        Some((GROUP_ENTITY_TYPE, name)) => broker.set_group_overrides(&text::decode(name), config),
+        Some((GROUP_ENTITY_TYPE, name)) => broker.settings.set_group_overrides(&text::decode(name), config),
         _ => set_quotas(broker, entity, &config).await,
     }
     Ok(())
@@ -154,7 +154,7 @@ async fn read_client(client: &ZkClient, broker: &Broker, entity: &str) -> Result
 
 /// Reads the configuration of brokers. A layer that cannot be read keeps its values.
 async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Error> {
-    let _reading = broker.stored_settings.reading_brokers.lock().await;
+    let _reading = broker.settings.stored.reading_brokers.lock().await;
     let [default, own] = load_broker(client, broker.id).await?;
     let unknown = [default.as_ref().err().copied(), own.as_ref().err().copied()];
     let before = Arc::clone(&broker.config());
@@ -168,9 +168,9 @@ async fn reload_broker(client: &ZkClient, broker: &Arc<Broker>) -> Result<(), Er
         info!("{line}");
     }
 
-    broker.set_config(next);
+    broker.settings.set_config(next);
     for (entity, why) in broker_entities(broker.id).iter().zip(unknown) {
-        broker.stored_settings.set_unknown(entity, why);
+        broker.settings.stored.set_unknown(entity, why);
     }
 
     resize_shards(broker);
@@ -185,7 +185,7 @@ async fn reload_controllers(
     before: &KafkaConfig,
 ) -> Result<Option<KafkaConfig>, Error> {
     let adopted = async {
-        broker.voters_guard.load(client, before).await?;
+        broker.access.voters_guard.load(client, before).await?;
         controllers::adopt_keys(client, before).await
     };
     let next = match adopted.await {
@@ -293,7 +293,7 @@ async fn apply(client: &ZkClient, broker: &Arc<Broker>, entity: &str) -> Result<
             if let Ok(overrides) = &stored {
                 info!("Processing override for entityPath: {entity} with config: {overrides:?}");
             }
-            broker.adopt_topic_settings(topic, stored);
+            broker.settings.adopt_topic_settings(topic, stored);
         }
         Some(("brokers", _)) => {
             info!("Processing override for entityPath: {entity}");
@@ -330,9 +330,9 @@ fn resize_shards(broker: &Arc<Broker>) {
 fn update_logs(broker: &Arc<Broker>, partitions: Vec<TopicPartition>) {
     for partition in partitions {
         let broker = broker.clone();
-        let pending = broker.stored_settings.begin_log_update();
+        let pending = broker.settings.stored.begin_log_update();
         spawn_task(async move {
-            let latest = broker.clone();
+            let latest = broker.settings.clone();
             let topic = partition.topic.clone();
             let set = broker.replicas.shards().run_on(partition, move |hosted| {
                 hosted.set_config(latest.log_config(&topic));

@@ -3,7 +3,7 @@
 use broker_cluster::controller::Event;
 use broker_cluster::controller::driver::{ActiveController, ControlLoss};
 use broker_cluster::controller::request::ControllerRequest;
-use broker_service::service::controller_channels::Channels;
+use broker_service::service::roles::controller_channels::Channels;
 use tokio::sync::mpsc;
 
 use super::session::{Inbox, Waiter};

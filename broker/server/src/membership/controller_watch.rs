@@ -7,7 +7,8 @@ use broker_cluster::controller::LiveBroker;
 use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::{access, paths};
-use broker_service::service::{Broker, broker_watch};
+use broker_service::service::Broker;
+use broker_service::service::leadership::broker_watch;
 use proto_client::zk_client::{Error, ZkClient};
 use tracing::warn;
 

@@ -42,8 +42,8 @@ pub(super) struct Follower<'a> {
 impl<'a> Follower<'a> {
     pub(super) async fn start(client: &'a ZkClient, broker: Arc<Broker>, inbox: &'a Inbox) -> Self {
         let mut folders = vec![paths::CONFIG_CHANGES];
-        folders.extend(broker.access.iter().flat_map(|_| CHANGE_FOLDERS));
-        folders.extend(broker.tokens.iter().map(|_| TOKEN_CHANGES));
+        folders.extend(broker.access.acls.iter().flat_map(|_| CHANGE_FOLDERS));
+        folders.extend(broker.access.tokens.iter().map(|_| TOKEN_CHANGES));
 
         let retry_at = Instant::now() + RETRY_PAUSE;
         let mut follower = Self {
@@ -131,10 +131,10 @@ impl<'a> Follower<'a> {
 
         // After an error, the znodes stay unknown until the next round.
         let _ = configs::retry_clients(self.client, &self.broker).await;
-        if let Some(acls) = &self.broker.access {
+        if let Some(acls) = &self.broker.access.acls {
             let _ = acls.retry_unreadable(self.client).await;
         }
-        if let Some(tokens) = &self.broker.tokens {
+        if let Some(tokens) = &self.broker.access.tokens {
             let _ = tokens.retry_unreadable(self.client).await;
         }
         self.retry_at = Instant::now() + RETRY_PAUSE;
@@ -159,7 +159,7 @@ impl<'a> Follower<'a> {
     }
 
     async fn apply_until(&self, folder: &'static str, stat: &Stat) -> Result<(), Error> {
-        let applied = &self.broker.applied_notifications;
+        let applied = &self.broker.settings.applied_notifications;
         let notifications = applied.read_later(self.client, folder, stat).await?;
         let is_whole = notifications.is_none();
         match self.apply(folder, notifications).await {
@@ -174,7 +174,7 @@ impl<'a> Follower<'a> {
     /// Reads the entities that the notifications name. `None` stands for all entities.
     async fn apply(&self, folder: &str, notifications: Option<Vec<Bytes>>) -> Result<(), Error> {
         let Self { client, broker, .. } = self;
-        match (folder, &broker.tokens, &broker.access) {
+        match (folder, &broker.access.tokens, &broker.access.acls) {
             (paths::CONFIG_CHANGES, ..) => {
                 configs::apply_changes(client, broker, notifications).await
             }

@@ -27,9 +27,9 @@ async fn try_read_protocols(client: &ZkClient, broker: &Broker) -> Result<(), Er
     let brokers =
         brokers.map(|(id, info)| (id, info.map(|info| info.group_protocols).unwrap_or_default()));
 
-    let before = broker.brokers_without(GroupProtocol::Consumer);
-    broker.set_registered_protocols(brokers.collect());
-    let mut joined = broker.brokers_without(GroupProtocol::Consumer);
+    let before = broker.settings.brokers_without(GroupProtocol::Consumer);
+    broker.settings.set_registered_protocols(brokers.collect());
+    let mut joined = broker.settings.brokers_without(GroupProtocol::Consumer);
     joined.retain(|id| !before.contains(id));
     warn_of_running_groups(broker, &joined);
     Ok(())
@@ -40,7 +40,7 @@ fn warn_of_running_groups(broker: &Broker, joined: &[i32]) {
     if joined.is_empty() {
         return;
     }
-    let Some(groups) = broker.groups.get() else {
+    let Some(groups) = broker.coordinators.groups.get() else {
         return;
     };
     let (_, mut running) = groups.with_machine(|coordinator, _| coordinator.list(&[]));

@@ -46,7 +46,7 @@ pub(super) fn record_renewal(broker: &Broker, client: &ZkClient, sent_ms: u64) {
 }
 
 pub(super) fn record_loss(broker: &Broker) {
-    let epoch = broker.epoch();
+    let epoch = broker.cluster.epoch();
     broker.lease.with(|lease, _| lease.on_registration_lost(epoch));
     broker.lease.wake_requests();
 }
@@ -74,7 +74,7 @@ async fn renew(broker: &Broker, client: &ZkClient, info: &BrokerInfo, inbox: &In
         let sent_ms = broker.lease.now_ms();
         match lease::renew(client, BrokerId(broker.id), info).await {
             Ok(Renewal::Held(epoch)) => {
-                broker.set_epoch(epoch);
+                broker.cluster.set_epoch(epoch);
                 record_renewal(broker, client, sent_ms);
             }
             Ok(Renewal::Replaced) => {
@@ -159,9 +159,9 @@ async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible 
             // A member must not time out while its heartbeat waits behind slow syncs. Without ZooKeeper, the network may be
             // down. Clients then give up their ids, and their groups would wait for members that were kept.
             let heartbeats_wait =
-                broker.lease.is_renewal_late() && !broker.may_coordinate(OFFSETS_TOPIC);
+                broker.lease.is_renewal_late() && !broker.leadership.may_coordinate(OFFSETS_TOPIC);
             if is_connected && heartbeats_wait {
-                if let Some(groups) = broker.groups.get() {
+                if let Some(groups) = broker.coordinators.groups.get() {
                     groups.stop_clock_for(RETRY_BACKOFF);
                 }
             }
@@ -186,7 +186,7 @@ async fn ask_for_vouches(broker: Arc<Broker>, peer: BrokerId) {
 
 async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), Unreachable> {
     let client_id = format!("{VOUCH_CLIENT_PREFIX}{}", broker.id);
-    let connection = dial_peer(broker, peer, &client_id, Timeouts::of(ASK_TIMEOUT)).await?;
+    let connection = dial_peer(&*broker.cluster, peer, &client_id, Timeouts::of(ASK_TIMEOUT)).await?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     loop {
         let sent_ms = broker.lease.now_ms();

@@ -21,9 +21,11 @@ use broker_common::ids::BrokerId;
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::log_reports::RunRecord;
 use broker_common::zk::{access, paths};
-use broker_service::service::controller_channels::{Channels, controller_rules};
-use broker_service::service::local_logs::BrokerLogs;
-use broker_service::service::{Broker, members, missed_deletions};
+use broker_service::service::roles::controller_channels::{Channels, controller_rules};
+use broker_service::service::recovery::local_logs::BrokerLogs;
+use broker_service::service::Broker;
+use broker_service::service::cluster::members;
+use broker_service::service::roles::missed_deletions;
 use broker_storage::shard::{BootNotes, IdNotes};
 use broker_storage::threads::spawn_task;
 use proto_client::zk_client::{ClientConfig, Error, ZkClient, ZkEvents};
@@ -327,7 +329,7 @@ impl ClusterMembership {
         }
 
         // The survey of the disks must not take a deleted topic's log for that of a new topic.
-        missed_deletions::apply(&self.client, &self.broker).await;
+        missed_deletions::apply(&self.client, &self.broker.roles).await;
         if let Some(obstacle) = self.leave_isrs_if_unclean().await {
             return obstacle;
         }
@@ -383,7 +385,7 @@ impl ClusterMembership {
             lease_keeper::record_renewal(&self.broker, client, sent_ms);
         }
 
-        self.broker.set_epoch(epoch);
+        self.broker.cluster.set_epoch(epoch);
         let points: Vec<_> = self.info.end_points.iter().map(ToString::to_string).collect();
         info!(
             "Registered broker {} at path {} with addresses: {}, czxid (broker epoch): {epoch}",
@@ -411,8 +413,8 @@ impl ClusterMembership {
         let mut follower = Follower::start(client, self.broker.clone(), inbox).await;
         let mut probe = Box::pin(follower.probe());
         read_protocols(client, &self.broker).await;
-        members::join(client, &self.broker).await;
-        missed_deletions::watch(client, &self.broker);
+        members::join(client, &self.broker.cluster).await;
+        missed_deletions::watch(client, &self.broker.roles);
 
         let (events, mut queue) = mpsc::channel(1024);
         let mut retry =
@@ -523,7 +525,7 @@ impl ClusterMembership {
 
     /// Marks this broker as a member of the cluster.
     fn mark_joined(&mut self) {
-        self.broker.mark_joined();
+        self.broker.cluster.mark_joined();
         if let Some(started) = self.started.take() {
             let _ = started.send(Ok(()));
         }
@@ -558,11 +560,11 @@ impl ClusterMembership {
                 None => Ok(()),
             },
             paths::MEMBERS => {
-                members::read(client, &self.broker).await;
+                members::read(client, &self.broker.cluster).await;
                 Ok(())
             }
             _ if path.starts_with(paths::MISSED_DELETIONS) => {
-                missed_deletions::watch(client, &self.broker);
+                missed_deletions::watch(client, &self.broker.roles);
                 Ok(())
             }
             paths::CONTROLLER => {
@@ -612,10 +614,10 @@ impl ClusterMembership {
 
         let active = ActiveController::take_control(
             client.clone(),
-            controller_rules(&self.broker, epoch),
+            controller_rules(&self.broker.roles, epoch),
             epoch_version,
             self.broker.metrics.clone(),
-            Channels::new(self.broker.clone(), events.clone()),
+            Channels::new(self.broker.roles.clone(), events.clone()),
         );
         let active = Box::new(active.await?);
         let first = tokio::time::Instant::now() + FIRST_BALANCE;

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use broker_common::security::{TOKEN_CHANGES, TOKENS};
 use broker_common::zk::access;
-use broker_service::service::{Broker, TokenStore};
+use broker_service::service::Broker;
+use broker_service::service::access::TokenStore;
 use broker_storage::threads::spawn_task;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::clock::now_ms;
@@ -14,7 +15,7 @@ use tracing::{info, warn};
 
 /// Reads the tokens before the first login, and starts the task that deletes expired ones.
 pub(crate) async fn load(broker: &Arc<Broker>, client: &ZkClient) -> Result<(), Error> {
-    let Some(store) = &broker.tokens else {
+    let Some(store) = &broker.access.tokens else {
         return Ok(());
     };
     for folder in [TOKENS, TOKEN_CHANGES] {
@@ -26,7 +27,7 @@ pub(crate) async fn load(broker: &Arc<Broker>, client: &ZkClient) -> Result<(), 
 }
 
 async fn remove_expired_loop(broker: Arc<Broker>) {
-    let Some(store) = &broker.tokens else {
+    let Some(store) = &broker.access.tokens else {
         return;
     };
 

@@ -43,7 +43,7 @@ pub(crate) fn unknown_own_user_warning(broker: &Broker) -> Option<String> {
         });
     };
 
-    if let Some(known) = broker.scram_credential(user, mechanism) {
+    if let Some(known) = broker.access.scram_credential(user, mechanism) {
         let salt = known.salt.clone();
         let iterations = known.iterations;
         let own = ScramCredential::new(mechanism, password, salt, iterations);

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use broker_cluster::group::progress::Progress;
 use broker_common::names::TopicPartition;
-use broker_service::service::end_offsets::{Ends, fetch_end_offsets};
-use broker_service::service::{Broker, Connections};
+use broker_service::service::cluster::end_offsets::{Ends, fetch_end_offsets};
+use broker_service::service::Broker;
+use broker_service::service::cluster::Connections;
 use broker_storage::metadata::ClusterImage;
 use tokio::sync::Mutex;
 
@@ -62,7 +63,7 @@ impl LagReader {
     }
 
     pub(super) async fn measure(&self, broker: &Arc<Broker>) -> Vec<GroupLag> {
-        let Some(groups) = broker.groups.get() else {
+        let Some(groups) = broker.coordinators.groups.get() else {
             return Vec::new();
         };
 
@@ -96,7 +97,7 @@ impl LagReader {
                 );
             }
         }
-        fetch_end_offsets(broker, &self.connections, wanted).await
+        fetch_end_offsets(&broker.cluster, &self.connections, wanted).await
     }
 }
 

@@ -49,7 +49,7 @@ async fn record_traffic(broker: &Broker) {
         for (at, measure) in TRAFFIC.into_iter().enumerate() {
             let rates =
                 grown.iter().map(|(name, grown)| (&**name, per_second(grown[at], elapsed_ms)));
-            broker.curves.record(step, measure, rates);
+            broker.observations.curves.record(step, measure, rates);
         }
     }
 }
@@ -61,7 +61,7 @@ async fn record_disk(broker: &Broker) {
         let dirs = broker.replicas.log_dir_space().await;
         let free = dirs.iter().map(|(_, (_, free))| *free).min();
         let free = free.map(|bytes| ("", bytes as f32));
-        broker.curves.record(step, Measure::FreeDisk, free);
+        broker.observations.curves.record(step, Measure::FreeDisk, free);
         step = next_step(broker).await;
     }
 }
@@ -75,7 +75,7 @@ async fn record_lags(broker: &Arc<Broker>) {
         let with_members = groups.iter().filter(|group| group.members > 0).count();
         let lags = groups.iter().take(MAX_GROUPS.max(with_members));
         let lags = lags.filter_map(|group| Some((&*group.group_id, total_lag(group)? as f32)));
-        broker.curves.record(step, Measure::Lag, lags);
+        broker.observations.curves.record(step, Measure::Lag, lags);
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) async fn start(broker: &Arc<Broker>) {
     };
 
     // The pages of other brokers show the curves of one whose port is taken.
-    if inquiry::audience(broker) != Audience::Off {
+    if inquiry::audience(&broker.observations) != Audience::Off {
         spawn_task(sampler::run(broker.clone()));
     }
 

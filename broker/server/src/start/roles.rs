@@ -91,7 +91,7 @@ async fn run_in_cluster(
 
 /// Reports a node's broker as ready once a topic can be created. Testcontainers waits for these lines.
 pub(super) async fn announce(broker: Arc<Broker>, lifetime: Lifetime) {
-    broker.cluster_known.wait().await;
+    broker.cluster.known.wait().await;
     broker.metadata.wait_for(|image| image.controller_id.is_some()).await;
 
     let id = broker.id;

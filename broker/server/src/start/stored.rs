@@ -6,7 +6,7 @@ use broker_common::config::{KafkaConfig, SecurityError, stored};
 use broker_common::zk::ZkAccess;
 use broker_common::zk::settings::Unknown;
 use broker_net::check_protection;
-use broker_service::service::stored_settings::broker_entities;
+use broker_service::service::settings::stored_settings::broker_entities;
 use proto_client::zk_client::ZkClient;
 use proto_status::check::{Problem, ProblemKind};
 use tracing::{info, warn};

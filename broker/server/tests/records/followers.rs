@@ -238,7 +238,7 @@ async fn a_follower_out_of_sync_waits_while_replication_takes_too_much() {
         pair("leader.replication.throttled.replicas"),
         pair("follower.replication.throttled.replicas"),
     ];
-    server.broker.set_topic_overrides("t", overrides.into());
+    server.broker.settings.set_topic_overrides("t", overrides.into());
     let throttles = server.logs.shards().throttles();
     assert!(throttles.follower.applies_to("t", 0) && !throttles.follower.applies_to("t", 1));
     let throttle = throttles.leader.clone();

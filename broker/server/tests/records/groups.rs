@@ -85,7 +85,7 @@ async fn coordinator(server: &Server, sole: bool) -> Arc<Groups> {
     server.topic(OFFSETS_TOPIC, 1, LogConfig::default(), sole).await;
     let config = server.broker.config().clone();
     let groups = start_groups(&config, server.logs.shards().clone(), server.broker.metrics.clone());
-    let _ = server.broker.groups.set(groups.clone());
+    let _ = server.broker.coordinators.groups.set(groups.clone());
     let broker = server.broker.clone();
     let following = groups.clone();
     tokio::spawn(async move { follow_partition_count(following, &broker.metadata).await });

@@ -19,7 +19,7 @@ use super::support::{
 /// A server with a topic that uses its configuration.
 async fn serving(lines: &str) -> Server {
     let server = start_with(lines);
-    let config = server.broker.log_config("t");
+    let config = server.broker.settings.log_config("t");
     server.topic("t", 1, config, true).await;
     server
 }
@@ -38,7 +38,7 @@ async fn log<T: Send + 'static>(
 async fn changes_of_groups_outlast_a_short_retention_of_tombstones() {
     for (configured_ms, kept_ms) in [(1000, 120_000), (600_000, 600_000)] {
         let server = start_with(&format!("log.cleaner.delete.retention.ms={configured_ms}"));
-        let retention_ms = |topic| server.broker.log_config(topic).delete_retention_ms;
+        let retention_ms = |topic| server.broker.settings.log_config(topic).delete_retention_ms;
         assert_eq!(retention_ms("__consumer_offsets"), kept_ms);
         assert_eq!(retention_ms("t"), configured_ms);
     }

@@ -41,7 +41,7 @@ impl Queue {
         server.topic("t", 2, LogConfig::default(), true).await;
         let offsets = server.topic(OFFSETS_TOPIC, 1, LogConfig::default(), true);
         offsets.await;
-        let (loader, client) = (attach_groups(&server.broker), server.client().await);
+        let (loader, client) = (attach_groups(&server.broker.coordinators), server.client().await);
         let queue = Self { server, loader, client };
         queue.coordinate().await;
         queue.reset(&[]).await;
@@ -59,7 +59,7 @@ impl Queue {
     fn configure(&self, keys: &[(&str, &str)]) {
         let all = [("share.auto.offset.reset", "earliest")].iter().chain(keys);
         let all = all.map(|(key, value)| (key.to_string(), value.to_string()));
-        self.server.broker.set_group_overrides("g", all.collect());
+        self.server.broker.settings.set_group_overrides("g", all.collect());
     }
 
     /// Creates the group, and sets the start offset of partition 0.

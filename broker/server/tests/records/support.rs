@@ -97,7 +97,7 @@ pub(crate) fn start_with(lines: &str) -> Server {
     };
     let logs = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
     let broker = Arc::new(Broker::without_zookeeper(1, config, logs.shards().clone()));
-    let _ = broker.producer_ids.set(ProducerIds::new(Box::new(Blocks)));
+    let _ = broker.coordinators.producer_ids.set(ProducerIds::new(Box::new(Blocks)));
     let (stop, stopped) = watch::channel(false);
     net.serve(&broker, &stopped);
     Server { broker, logs, port, dir, _stop: stop }

@@ -9,7 +9,7 @@ use proto::kafka::{ApiKey, Str};
 use tracing::{Level, debug, enabled, info, warn};
 
 use super::Call;
-use crate::service::AccessControl;
+use crate::service::access::AccessControl;
 
 /// Value of the fields `authorized_operations` for requests that do not ask for them.
 pub(super) const NOT_ASKED: i32 = i32::MIN;
@@ -53,7 +53,7 @@ fn is_judged_by_controller(key: ApiKey) -> bool {
 impl Call {
     /// Whether the voters' authorizer lets this client change the metadata through a broker that has none.
     pub(super) fn may_change_metadata(&self) -> bool {
-        self.broker.voters_guard.admits(&self.peer.principal)
+        self.broker.access.voters_guard.admits(&self.peer.principal)
     }
 
     fn is_allowed_without_authorizer(&self) -> bool {
@@ -67,7 +67,7 @@ impl Call {
         resource_type: ResourceType,
         name: &str,
     ) -> bool {
-        let Some(control) = &self.broker.access else {
+        let Some(control) = &self.broker.access.acls else {
             return self.is_allowed_without_authorizer();
         };
         let is_allowed = self.allowed_operations(control, resource_type, name).contains(operation);
@@ -86,7 +86,7 @@ impl Call {
         resource_type: ResourceType,
         name: &str,
     ) -> bool {
-        match &self.broker.access {
+        match &self.broker.access.acls {
             Some(control) => {
                 self.allowed_operations(control, resource_type, name).contains(operation)
             }
@@ -113,7 +113,7 @@ impl Call {
         name: &str,
     ) -> bool {
         let is_dry_run = |control: &AccessControl| control.is_dry_run;
-        self.broker.access.as_ref().is_none_or(is_dry_run)
+        self.broker.access.acls.as_ref().is_none_or(is_dry_run)
             || self.is_allowed(operation, resource_type, name)
     }
 
@@ -134,7 +134,7 @@ impl Call {
         names: impl IntoIterator<Item = &'a Str>,
     ) -> DeniedNames {
         let mut denied = DeniedNames::default();
-        let Some(control) = &self.broker.access else {
+        let Some(control) = &self.broker.access.acls else {
             if !self.is_allowed_without_authorizer() {
                 denied.0.extend(names.into_iter().map(|name| (name.clone(), 1)));
             }
@@ -166,7 +166,7 @@ impl Call {
         operation: Operation,
         resource_type: ResourceType,
     ) -> bool {
-        self.broker.access.as_ref().is_none_or(|control| {
+        self.broker.access.acls.as_ref().is_none_or(|control| {
             let access = self.peer.access();
             let principal = access.principal();
             let host = access.host();
@@ -177,7 +177,7 @@ impl Call {
 
     /// The field `authorized_operations` for a resource.
     pub(super) fn authorized_operations(&self, resource_type: ResourceType, name: &str) -> i32 {
-        let operations = match &self.broker.access {
+        let operations = match &self.broker.access.acls {
             Some(control) if !control.is_dry_run => {
                 self.allowed_operations(control, resource_type, name)
             }

@@ -26,7 +26,7 @@ use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics::{code_and_message, zk_refusal};
 use super::{Call, Handled};
-use crate::service::AccessControl;
+use crate::service::access::AccessControl;
 
 fn invalid_request(why: &str) -> Refusal {
     Refusal::new(ErrorCode::INVALID_REQUEST, why)
@@ -38,7 +38,7 @@ fn security_disabled(why: &str) -> Refusal {
 }
 
 pub(super) fn describe(call: Call, request: DescribeAclsRequest) -> Handled {
-    let found = match &call.broker.access {
+    let found = match &call.broker.access.acls {
         None => Err(security_disabled("No Authorizer is configured on the broker")),
         Some(control) => {
             parse_filter(&request).map(|filter| control.authorizer().acls.find(&filter))
@@ -104,7 +104,7 @@ fn check_filter(filter: AclFilter) -> Result<AclFilter, Refusal> {
 }
 
 pub(super) fn create(call: Call, request: CreateAclsRequest) -> Handled {
-    if call.broker.access.is_none() {
+    if call.broker.access.acls.is_none() {
         let refused = security_disabled("No Authorizer is configured.");
         let results = request.creations.iter().map(|_| creation_result(Err(refused.clone())));
         return call.answer_now(&CreateAclsResponse {
@@ -195,7 +195,7 @@ async fn update_acls(
     resource: &Resource,
     edit: impl FnMut(&mut Vec<AclEntry>),
 ) -> Result<(), Refusal> {
-    let Some(control) = &call.broker.access else {
+    let Some(control) = &call.broker.access.acls else {
         return Ok(());
     };
     let client = call.broker.zk.client().map_err(|e| zk_refusal(&e))?;
@@ -209,7 +209,7 @@ async fn update_acls(
 
 pub(super) fn delete(call: Call, request: DeleteAclsRequest) -> Handled {
     Handled::pending(async move {
-        let results = match &call.broker.access {
+        let results = match &call.broker.access.acls {
             None => {
                 let refused = security_disabled("No Authorizer is configured.");
                 vec![deletion_result(Err(refused)); request.filters.len()]
@@ -321,7 +321,7 @@ async fn candidate_resources<'a>(
     let synced = access::retry(|| client.sync(LITERAL_CHANGES)).await;
     synced.map_err(|e| zk_refusal(&e.into()))?;
     if filters.iter().any(|(_, filter)| named_resources(filter).is_none()) {
-        let applied = control.catch_up(&client, &call.broker.applied_notifications).await;
+        let applied = control.catch_up(&client, &call.broker.settings.applied_notifications).await;
         applied.map_err(|e| zk_refusal(&e.into()))?;
     }
 

@@ -5,7 +5,8 @@ use proto::kafka::ApiKey;
 use proto::kafka::decode::Decoder;
 
 use super::{Api, Call, Handled};
-use crate::service::{Broker, catch_up};
+use crate::service::Broker;
+use crate::service::cluster::catch_up;
 
 /// Whether requests of this API change state of which each broker has a copy.
 fn changes_cluster(key: ApiKey) -> bool {
@@ -46,7 +47,7 @@ pub(super) fn handle(api: &Api, call: Call, decoder: &mut Decoder<'_>) -> Handle
         let answer = answer.await;
         // A refused request has no effect to wait for, and one that has timed out has no time left.
         if count_writes(&broker) != writes_before && broker.zk.is_connected() {
-            catch_up::wait_for_cluster(&broker).await;
+            catch_up::wait_for_cluster(&broker.cluster).await;
         }
         answer
     })

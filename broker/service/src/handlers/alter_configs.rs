@@ -216,7 +216,7 @@ async fn alter(call: &Call, change: &Change<'_>) -> Result<(), Refusal> {
 
     let operation = security::Operation::AlterConfigs;
     // The levels of loggers are no metadata, so the voters do not judge them.
-    if change.kind != BROKER_LOGGER || call.broker.access.is_some() {
+    if change.kind != BROKER_LOGGER || call.broker.access.acls.is_some() {
         check_allowed(call, operation, change.kind, change.name)?;
     }
     let Replacement { entity, before, configs } = match change.kind {

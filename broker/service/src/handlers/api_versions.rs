@@ -11,9 +11,9 @@ use proto_client::kafka_client::identity::{broker_id_from_tags, broker_id_to_tag
 use super::groups::WITH_TOPIC_IDS;
 use super::{Call, Handled, served_apis};
 use crate::service::Broker;
-use crate::service::catch_up::catch_up;
-use crate::service::clients::cut_name;
-use crate::service::shared_lease::WatcherGuard;
+use crate::service::cluster::catch_up::catch_up;
+use crate::service::inquiry::clients::cut_name;
+use crate::service::leadership::shared_lease::WatcherGuard;
 
 /// Answers, or refuses names of client software that KIP-511 does not allow.
 pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
@@ -63,7 +63,7 @@ pub(super) fn handle(call: Call, request: ApiVersionsRequest) -> Handled {
 
     if Extension::CatchUp.read(&request.unknown_tags).is_some() && call.is_from_broker() {
         return Handled::pending(async move {
-            catch_up(&call.broker).await;
+            catch_up(&call.broker.cluster).await;
             call.answer(&response)
         });
     }

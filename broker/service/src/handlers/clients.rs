@@ -6,7 +6,7 @@ use proto_page::Audience;
 use proto_page::clients::{Identity, Report};
 
 use super::{Call, Needs};
-use crate::service::clients::{Direction, cut_name};
+use crate::service::inquiry::clients::{Direction, cut_name};
 use crate::service::inquiry;
 
 /// The beginning of the software of our brokers and tools.
@@ -24,7 +24,7 @@ impl Call {
         let id = cut_name(self.client_id.as_deref().unwrap_or_default());
         let now_ms = self.broker.uptime_ms();
         self.peer.senders().note_request(
-            &self.broker.clients,
+            &self.broker.observations.clients,
             id,
             self.api_key,
             self.api_version,
@@ -43,7 +43,7 @@ impl Call {
         let is_own = software.is_some_and(|name| name.starts_with(OWN_SOFTWARE));
         let is_broker = is_id_of_broker(client_id, is_own)
             && self.is_allowed_on_cluster(Operation::ClusterAction);
-        (!is_broker && inquiry::audience(&self.broker) != Audience::Off).then(|| Identity {
+        (!is_broker && inquiry::audience(&self.broker.observations) != Audience::Off).then(|| Identity {
             client_id: client_id.to_owned(),
             address: self.peer.address.ip().to_canonical().to_string(),
             user: Some(cut_name(self.peer.principal.as_str()).to_owned()),

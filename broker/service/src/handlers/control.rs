@@ -29,7 +29,7 @@ use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 use super::{Answer, Call, Handled};
-use crate::service::deleted_topics::stop_replicas;
+use crate::service::recovery::deleted_topics::stop_replicas;
 
 /// Refuses a request that is not for this broker's present registration, which is known once it has registered. `with_code`
 /// builds a response with an error.
@@ -38,8 +38,8 @@ async fn refuse_other_epoch<M: Message>(
     broker_epoch: i64,
     with_code: impl FnOnce(ErrorCode) -> M,
 ) -> Option<Answer> {
-    call.broker.registered.wait().await;
-    let current = call.broker.epoch();
+    call.broker.cluster.registered.wait().await;
+    let current = call.broker.cluster.epoch();
 
     // The controller repeats what the former run has not answered, and this one would lead with what a power cut has left.
     if is_for_former_run(BrokerEpoch(broker_epoch), current) {
@@ -49,7 +49,7 @@ async fn refuse_other_epoch<M: Message>(
 
     // Apache's controller never repeats a request that has got an answer.
     if is_for_later_epoch(BrokerEpoch(broker_epoch), current) {
-        if call.broker.logged_later_epoch.swap(broker_epoch, Ordering::AcqRel) != broker_epoch {
+        if call.broker.logged.later_epoch.swap(broker_epoch, Ordering::AcqRel) != broker_epoch {
             info!(
                 "The controller has sent {} for broker epoch {broker_epoch}, and this broker has {current}. It closes the \
                  connection, so that the controller looks for the right broker again",
@@ -68,7 +68,7 @@ pub(super) fn leader_and_isr(call: Call, request: LeaderAndIsrRequest) -> Handle
             return refusal;
         }
 
-        let mut response = call.broker.apply_leader_and_isr(&request).await;
+        let mut response = call.broker.roles.apply_leader_and_isr(&request).await;
         if call.api_version < 5 {
             let topics = std::mem::take(&mut response.topics);
             response
@@ -85,7 +85,7 @@ pub(super) fn update_metadata(call: Call, request: UpdateMetadataRequest) -> Han
         if let Some(refusal) = refuse_other_epoch(&call, request.broker_epoch, with_code).await {
             return refusal;
         }
-        call.answer(&call.broker.update_metadata(&request).await)
+        call.answer(&call.broker.roles.update_metadata(&request).await)
     })
 }
 
@@ -95,7 +95,7 @@ pub(super) fn stop_replica(call: Call, request: StopReplicaRequest) -> Handled {
         if let Some(refusal) = refuse_other_epoch(&call, request.broker_epoch, with_code).await {
             return refusal;
         }
-        let response = stop_replicas(&call.broker, &request).await;
+        let response = stop_replicas(&call.broker.recovery, &request).await;
         call.answer(&response)
     })
 }
@@ -110,7 +110,7 @@ pub(super) async fn ask_controller<T>(
         return Err(ErrorCode::NOT_CONTROLLER);
     }
     let (answer, answered) = oneshot::channel();
-    let _ = call.broker.membership.send(command(answer)).await;
+    let _ = call.broker.cluster.membership.send(command(answer)).await;
     answered.await.unwrap_or(Err(ErrorCode::NOT_CONTROLLER))
 }
 

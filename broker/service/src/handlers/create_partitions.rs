@@ -21,8 +21,8 @@ use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled, create_topics, unique_by};
-use crate::service::Connections;
-use crate::service::end_offsets::fetch_end_offsets;
+use crate::service::cluster::Connections;
+use crate::service::cluster::end_offsets::fetch_end_offsets;
 
 /// The first version in which more partitions than a quota allows are refused.
 const FIRST_STRICT_QUOTA_VERSION: i16 = 3;
@@ -33,7 +33,7 @@ pub(super) fn handle(call: Call, request: CreatePartitionsRequest) -> Handled {
         for topic in &request.topics {
             *count.entry(&topic.name).or_default() += 1;
         }
-        let is_controller = call.broker.is_controller();
+        let is_controller = call.broker.cluster.is_controller();
         let names = request.topics.iter().map(|topic| &topic.name);
         let names = names.filter(|name| is_controller && count[*name] == 1);
         let denied = call.denied_names(Operation::Alter, ResourceType::Topic, names);
@@ -147,7 +147,7 @@ fn check_assignment(
 async fn check_unused(call: &Call, topic: &str, count: usize) -> Result<(), Refusal> {
     let partitions = (0..).take(count).map(|index| TopicPartition::new(topic, index)).collect();
     let connections = Arc::new(Connections::new("partitions"));
-    let ends = fetch_end_offsets(&call.broker, &connections, partitions).await;
+    let ends = fetch_end_offsets(&call.broker.cluster, &connections, partitions).await;
     if ends.len() == count && ends.values().all(|end| *end == 0) {
         return Ok(());
     }

@@ -81,7 +81,7 @@ fn admit_topics(call: &Call, request: &CreateTopicsRequest) -> Vec<Result<(), Re
         *count.entry(&topic.name).or_default() += 1;
     }
 
-    let is_controller = call.broker.is_controller();
+    let is_controller = call.broker.cluster.is_controller();
     let needs_each = is_controller && !call.is_allowed_on_cluster(Operation::Create);
     let names = request.topics.iter().map(|topic| &topic.name);
     let names = names.filter(|name| needs_each && name.as_str() != topics::KRAFT_TOPIC);

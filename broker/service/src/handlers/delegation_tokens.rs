@@ -23,7 +23,7 @@ use tracing::{info, warn};
 use super::stall_timer::StallTimer;
 use super::topics::zk_refusal;
 use super::{Call, Handled};
-use crate::service::{StoredToken, TokenStore};
+use crate::service::access::{StoredToken, TokenStore};
 
 /// `DelegationTokenManager.ErrorTimestamp`
 const NO_TIME: i64 = -1;
@@ -46,7 +46,7 @@ fn check_connection(call: &Call) -> Result<(), ErrorCode> {
 
 fn token_store(call: &Call) -> Result<&TokenStore, ErrorCode> {
     check_connection(call)?;
-    let store = call.broker.tokens.as_ref();
+    let store = call.broker.access.tokens.as_ref();
     store.ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)
 }
 

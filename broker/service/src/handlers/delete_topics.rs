@@ -15,7 +15,7 @@ use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
 use super::topics;
 use super::{Call, Handled};
-use crate::service::missed_deletions;
+use crate::service::roles::missed_deletions;
 
 /// The first version in which more deletions than a quota allows are refused.
 const FIRST_STRICT_QUOTA_VERSION: i16 = 5;
@@ -83,7 +83,7 @@ async fn delete(
     ambiguous: bool,
 ) -> DeletableTopicResult {
     let config = call.broker.config().clone();
-    let is_controller = call.broker.is_controller();
+    let is_controller = call.broker.cluster.is_controller();
     let is_open = is_controller && config.delete_topic_enable && !ambiguous;
     let is_allowed = is_open && resolve_and_authorize(call, &mut topic);
     let Asked { name, id } = topic;

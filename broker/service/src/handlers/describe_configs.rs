@@ -47,7 +47,7 @@ pub(super) fn handle(call: Call, request: DescribeConfigsRequest) -> Handled {
 }
 
 async fn read_overrides(call: &Call, topic: &str) -> Result<(), Refusal> {
-    let read = call.broker.try_read_topic_overrides(topic).await;
+    let read = call.broker.settings.try_read_topic_overrides(topic).await;
     read.map_err(|e| topics::zk_refusal(&e))
 }
 
@@ -182,7 +182,7 @@ fn config_entries(
             if call.broker.metadata.load().topic(name).is_none() {
                 return Err(Refusal::from(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
             }
-            Ok(describe_topic(&config.settings, &call.broker.topic_overrides(name)))
+            Ok(describe_topic(&config.settings, &call.broker.settings.topic_overrides(name)))
         }
         BROKER if name.is_empty() => Ok(describe_cluster_default(&config.settings)),
         BROKER => {

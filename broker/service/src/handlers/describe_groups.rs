@@ -36,7 +36,7 @@ pub(super) fn handle(call: Call, request: DescribeGroupsRequest) -> Handled {
                         return (failed(refusal.code), false);
                     }
                     let is_of = |kind| coordinator.describe_server_assigned(group_id, kind).is_ok();
-                    let is_guarded = call.broker.access.is_some()
+                    let is_guarded = call.broker.access.acls.is_some()
                         && (is_of(GroupKind::Consumer) || is_of(GroupKind::Share));
                     (coordinator.describe(group_id), is_guarded)
                 });

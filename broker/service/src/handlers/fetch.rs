@@ -31,7 +31,7 @@ use tracing::{debug, warn};
 use super::access::DeniedNames;
 use super::records::{self, leader_of};
 use super::{Answer, Call, Handled};
-use crate::service::clients::Direction;
+use crate::service::inquiry::clients::Direction;
 
 /// From this version on a consumer may be sent to a follower, which serves it (`FetchParams.fetchOnlyLeader`). What a
 /// follower's own `replica.selector.class` is does not count: a leader that sends consumers here has another one.
@@ -42,7 +42,7 @@ pub(super) fn handle(mut call: Call, request: FetchRequest) -> Handled {
     let now_ms = call.broker.uptime_ms();
     let sessions = &call.broker.fetch_sessions;
     let mut conditions = ReadConditions::new(call.api_version, &request, &image);
-    conditions.access = call.broker.access.as_ref().map(|control| {
+    conditions.access = call.broker.access.acls.as_ref().map(|control| {
         let principal = call.peer.principal.clone();
         let address = call.peer.address.ip();
         (principal, address, control.authorizer().generation)

@@ -95,8 +95,8 @@ impl Kind {
 
     fn is_logged(self, broker: &Broker) -> &AtomicBool {
         match self {
-            Self::Group => &broker.logged_why_groups_wait,
-            Self::Transaction => &broker.logged_why_transactions_wait,
+            Self::Group => &broker.logged.why_groups_wait,
+            Self::Transaction => &broker.logged.why_transactions_wait,
         }
     }
 }
@@ -224,7 +224,7 @@ fn find(
         Some((id, _))
             if id == call.broker.id
                 && !call.broker.lease.is_renewal_late()
-                && !call.broker.may_coordinate(kind.topic()) =>
+                && !call.broker.leadership.may_coordinate(kind.topic()) =>
         {
             no_coordinator(ErrorCode::COORDINATOR_NOT_AVAILABLE, None)
         }
@@ -270,7 +270,7 @@ fn warn_of_dead_coordinator(
     let why = format!(
         "{topic}-{partition} has {what} {name}, is on broker {first}, and that broker is not alive"
     );
-    let logged = broker.logged_dead_coordinators.lock();
+    let logged = broker.coordinators.logged_dead.lock();
     if logged.unwrap_or_else(PoisonError::into_inner).insert(*first) {
         warn!(
             "{why}: this {word} and others wait (COORDINATOR_NOT_AVAILABLE) until broker {first} is started. If its \

@@ -32,7 +32,7 @@ pub(super) fn describe(call: &Call, group: &str) -> Result<Vec<DescribedKey>, Re
         return Err(Refusal::new(ErrorCode::INVALID_REQUEST, "Group name must not be empty"));
     }
     let broker = &call.broker;
-    Ok(describe_group(&broker.config().settings, &broker.group_overrides(group)))
+    Ok(describe_group(&broker.config().settings, &broker.settings.group_overrides(group)))
 }
 
 /// The path below /config of a group that may have a configuration.

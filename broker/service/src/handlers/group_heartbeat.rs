@@ -143,7 +143,7 @@ fn consumer_request(
     request: ConsumerGroupHeartbeatRequest,
 ) -> Result<HeartbeatRequest, Refusal> {
     if !call.broker.config().new_group_protocols_enable {
-        let message = call.broker.refusal_of(GroupProtocol::Consumer).map(Str::from);
+        let message = call.broker.settings.refusal_of(GroupProtocol::Consumer).map(Str::from);
         return Err(Refusal { code: ErrorCode::UNSUPPORTED_VERSION, message });
     }
 
@@ -265,7 +265,7 @@ fn submit<M: Message + Send + 'static>(
         return call.answer_now(&respond(unavailable().into()));
     };
 
-    let settings = call.broker.group_settings(&request.group_id);
+    let settings = call.broker.settings.group_settings(&request.group_id);
     let (protocol, session_timeout_ms, interval_ms) = match request.kind {
         GroupKind::Share => (
             GroupProtocol::Share,
@@ -285,7 +285,7 @@ fn submit<M: Message + Send + 'static>(
     // As Java's InetAddress prints itself.
     request.client_host = format!("/{}", call.peer.address.ip()).into();
     if request.epoch == JOIN_EPOCH {
-        request.cluster_refusal = call.broker.refusal_of(protocol);
+        request.cluster_refusal = call.broker.settings.refusal_of(protocol);
     }
 
     let reply = groups.submit_request(|coordinator, now, token| {

@@ -15,13 +15,13 @@ pub(super) const WITH_TOPIC_IDS: i16 = 10;
 
 /// The coordinator, with the topics of this moment; `None` while the broker starts or stops, or may have been replaced.
 pub(super) fn group_coordinator(call: &Call) -> Option<Arc<Groups>> {
-    let groups = call.broker.groups.get()?;
-    if !call.broker.may_coordinate(OFFSETS_TOPIC) {
+    let groups = call.broker.coordinators.groups.get()?;
+    if !call.broker.leadership.may_coordinate(OFFSETS_TOPIC) {
         return None;
     }
 
     // Until then the metadata may have the brokers and no topics, and members would lose their partitions.
-    if call.broker.cluster_known.is_open() {
+    if call.broker.cluster.known.is_open() {
         let metadata = call.broker.metadata.load();
         groups.with_machine(|coordinator, _| coordinator.set_topics(&metadata));
     }
@@ -58,7 +58,7 @@ pub(super) async fn await_reply<R>(
 ) -> Option<R> {
     let reply = reply.await.ok();
     let broker = &call.broker;
-    let may_answer = broker.lease.wait_until(|| broker.may_coordinate(topic)).await;
+    let may_answer = broker.lease.wait_until(|| broker.leadership.may_coordinate(topic)).await;
     if may_answer { reply } else { None }
 }
 

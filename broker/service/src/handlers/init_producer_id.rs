@@ -60,7 +60,7 @@ fn check(request: &InitProducerIdRequest) -> Result<Option<Producer>, ErrorCode>
 
 /// Allocates an unused producer id.
 async fn new_id(call: &Call) -> Result<i64, ErrorCode> {
-    let id = match call.broker.producer_ids.get() {
+    let id = match call.broker.coordinators.producer_ids.get() {
         Some(ids) => ids.next_id().await,
         None => None,
     };

@@ -51,6 +51,6 @@ impl Call {
     }
 
     fn lock_connections(&self) -> MutexGuard<'_, ProducerConnections> {
-        self.broker.producer_connections.lock().unwrap_or_else(PoisonError::into_inner)
+        self.broker.coordinators.producer_connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -29,7 +29,8 @@ use proto_status::findings::problems;
 use tracing::warn;
 
 use super::{Call, Handled, recover_orders};
-use crate::service::{inquiry, members, quorum};
+use crate::service::inquiry;
+use crate::service::cluster::{members, quorum};
 
 /// Longest name that a file system takes.
 const MAX_FILE_NAME_BYTES: usize = 255;
@@ -46,14 +47,14 @@ pub(super) fn describe(call: Call, request: DescribeLogDirsRequest) -> Handled {
             return call.answer(&DescribeLogDirsResponse { unknown_tags, ..Default::default() });
         }
         if Extension::Quorum.read(&request.unknown_tags).is_some() {
-            let report = quorum::report(&call.broker).await;
+            let report = quorum::report(&call.broker.cluster).await;
             let unknown_tags = report.map(|it| to_tags(Extension::Quorum, &it)).unwrap_or_default();
             return call.answer(&DescribeLogDirsResponse { unknown_tags, ..Default::default() });
         }
         // The permission for this request also lists the users and their ACLs.
         let may_ask = |asked: &Inquiry| *asked == Inquiry::Clients || call.is_from_broker();
         if let Some(asked) = Inquiry::from_tags(&request.unknown_tags).filter(may_ask) {
-            let mut reply = inquiry::reply(&call.broker, &asked).await;
+            let mut reply = inquiry::reply(&call.broker.observations, &asked).await;
             if let Some(report) = reply.as_mut().and_then(|reply| reply.clients.as_mut()) {
                 call.hide_topics(report);
             }
@@ -199,7 +200,7 @@ pub(super) fn alter(call: Call, request: AlterReplicaLogDirsRequest) -> Handled 
 
         if let Some(id) = Extension::Unregister.read(&request.unknown_tags) {
             let code = if call.may_change_metadata() {
-                members::unregister(&call.broker, id).await.err().unwrap_or(ErrorCode::NONE)
+                members::unregister(&call.broker.cluster, id).await.err().unwrap_or(ErrorCode::NONE)
             } else {
                 ErrorCode::CLUSTER_AUTHORIZATION_FAILED
             };

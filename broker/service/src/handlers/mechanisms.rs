@@ -147,7 +147,7 @@ impl Verifier<'_> {
         let (credential, identity) = if first.is_token() {
             self.look_up_token(user, mechanism).await?
         } else {
-            let credential = self.broker.scram_credential(user, mechanism);
+            let credential = self.broker.access.scram_credential(user, mechanism);
             let credential = credential
                 .ok_or_else(|| self.refuse_unless_new(LoginError::NoCredential(mechanism)))?;
             (credential, Identity::from_user(user))
@@ -168,7 +168,7 @@ impl Verifier<'_> {
         id: &str,
         mechanism: scram::Mechanism,
     ) -> Result<(ScramCredential, Identity), Failure> {
-        let Some(store) = &self.broker.tokens else {
+        let Some(store) = &self.broker.access.tokens else {
             return Err(LoginError::NoTokenSecret.into());
         };
 

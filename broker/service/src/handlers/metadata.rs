@@ -72,7 +72,7 @@ pub(super) fn handle(call: Call, request: MetadataRequest) -> Handled {
 
 /// Warns of topics that want more replicas than there are brokers. Clients ask again and again: once is enough.
 fn warn_of_too_few_brokers(broker: &Broker, name: &str, error: ErrorCode, why: &str) {
-    let was_logged = &broker.logged_why_topics_wait;
+    let was_logged = &broker.logged.why_topics_wait;
     if error == ErrorCode::LEADER_NOT_AVAILABLE {
         was_logged.store(false, Ordering::Release);
     }
@@ -339,7 +339,7 @@ impl View<'_> {
         // while the lease is only in doubt, consumers read on: they get committed records alone
         let is_fenced = partition.leader == broker.id
             && broker.lease.is_lost()
-            && !broker.may_lead(topic, partition);
+            && !broker.leadership.may_lead(topic, partition);
         let (error_code, leader_id) = if is_fenced {
             (ErrorCode::LEADER_NOT_AVAILABLE, -1)
         } else if self.is_reachable(partition.leader) {

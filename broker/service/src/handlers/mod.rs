@@ -445,7 +445,7 @@ pub fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> Handled
     };
 
     call.note_client();
-    let is_early = !broker.cluster_known.is_open() && needs_cluster(api.key);
+    let is_early = !broker.cluster.known.is_open() && needs_cluster(api.key);
     if is_early || broker.lease.is_renewal_late() && !has_lease_for(broker, api.key) {
         let body = frame.slice(frame.len() - decoder.remaining()..);
         return Handled::barrier(handle_when_ready(api, call, body));
@@ -475,14 +475,14 @@ fn has_lease_for(broker: &Broker, key: ApiKey) -> bool {
         | ApiKey::WriteShareGroupState
         | ApiKey::DescribeShareGroupOffsets
         | ApiKey::AlterShareGroupOffsets
-        | ApiKey::DeleteShareGroupOffsets => broker.may_coordinate(OFFSETS_TOPIC),
+        | ApiKey::DeleteShareGroupOffsets => broker.leadership.may_coordinate(OFFSETS_TOPIC),
         ApiKey::InitProducerId
         | ApiKey::AddPartitionsToTxn
         | ApiKey::AddOffsetsToTxn
         | ApiKey::EndTxn
         | ApiKey::DescribeTransactions
-        | ApiKey::ListTransactions => broker.may_coordinate(TRANSACTIONS_TOPIC),
-        ApiKey::ShareFetch | ApiKey::ShareAcknowledge => broker.may_lead_all(),
+        | ApiKey::ListTransactions => broker.leadership.may_coordinate(TRANSACTIONS_TOPIC),
+        ApiKey::ShareFetch | ApiKey::ShareAcknowledge => broker.leadership.may_lead_all(),
         _ => true,
     }
 }
@@ -515,8 +515,8 @@ fn needs_cluster(key: ApiKey) -> bool {
 /// A lease that is in doubt delays a request too, and all that come after it on its connection.
 async fn handle_when_ready(api: &'static Api, call: Call, body: Bytes) -> Handled {
     let broker = &call.broker;
-    if tokio::time::timeout(CLUSTER_WAIT, broker.cluster_known.wait()).await.is_err() {
-        if !broker.logged_unknown_cluster.swap(true, Ordering::AcqRel) {
+    if tokio::time::timeout(CLUSTER_WAIT, broker.cluster.known.wait()).await.is_err() {
+        if !broker.logged.unknown_cluster.swap(true, Ordering::AcqRel) {
             warn!(
                 "This broker closes the connections of clients until it has registered and a controller has sent it the \
                  cluster's metadata. If that takes longer than zookeeper.session.timeout.ms, run kafka-doctor.sh"

@@ -71,7 +71,7 @@ fn fetch_by_ids(
 ) -> OffsetFetchResponseGroup {
     let id = &group.group_id;
     // Without the topics, the answer would say that the group has no offsets.
-    if !call.broker.cluster_known.is_open() {
+    if !call.broker.cluster.known.is_open() {
         return group_response(id, Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS));
     }
 

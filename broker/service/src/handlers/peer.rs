@@ -16,9 +16,9 @@ use broker_storage::metrics::SoftwareCount;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-use crate::service::clients::Senders;
-use crate::service::share::ShareConnection;
-use crate::service::shared_lease::WatcherGuard;
+use crate::service::inquiry::clients::Senders;
+use crate::service::coordinators::share::ShareConnection;
+use crate::service::leadership::shared_lease::WatcherGuard;
 
 static NEXT_CONNECTION: AtomicU64 = AtomicU64::new(0);
 

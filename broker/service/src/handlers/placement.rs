@@ -1,4 +1,4 @@
-//! Chooses and checks the brokers of new partitions. [Members](crate::service::members) that are down get replicas only if the
+//! Chooses and checks the brokers of new partitions. [Members](crate::service::cluster::members) that are down get replicas only if the
 //! running brokers are too few, and never the first one. The controller leaves them out of the ISR. Mirrors the rules of KRaft's
 //! StripedReplicaPlacer and ReplicationControlManager for fenced brokers.
 
@@ -20,7 +20,7 @@ pub(super) struct Placement<'a> {
 
 impl<'a> Placement<'a> {
     pub(super) fn new(broker: &Broker, image: &'a ClusterImage) -> Self {
-        let mut absent = Vec::clone(&broker.members.load());
+        let mut absent = Vec::clone(&broker.cluster.members.load());
         absent.retain(|id| !image.nodes.contains_key(id));
         Self { image, absent }
     }

@@ -28,7 +28,7 @@ use super::access::DeniedNames;
 use super::offload;
 use super::records::{check_allowed, leader_of};
 use super::{Answer, Call, Handled, transactions};
-use crate::service::clients::Direction;
+use crate::service::inquiry::clients::Direction;
 
 /// Client id that may write to internal topics (`AdminUtils.ADMIN_CLIENT_ID`).
 const ADMIN_CLIENT: &str = "__admin_client";
@@ -94,7 +94,7 @@ fn may_lead_all_of(call: &Call, request: &ProduceRequest) -> bool {
     request.topic_data.iter().all(|topic| {
         let indexes = topic.partition_data.iter().map(|data| data.index);
         let mut known = indexes.filter_map(|index| image.partition(&topic.name, index));
-        known.all(|one| one.leader != broker.id || broker.may_lead(&topic.name, one))
+        known.all(|one| one.leader != broker.id || broker.leadership.may_lead(&topic.name, one))
     })
 }
 
@@ -149,7 +149,7 @@ fn append(call: Call, request: ProduceRequest) -> Handled {
 
 /// Records of a transaction need the right to its id.
 fn may_write_transactions(call: &Call, request: &ProduceRequest) -> bool {
-    if call.broker.access.is_none() {
+    if call.broker.access.acls.is_none() {
         return true;
     }
     let partitions = request.topic_data.iter().flat_map(|t| &t.partition_data);
@@ -336,7 +336,7 @@ impl Produce {
         if self.acks != 0
             && !broker.lease.is_valid()
             && !broker.lease.is_renewal_late()
-            && !broker.may_acknowledge(topic, data.index)
+            && !broker.leadership.may_acknowledge(topic, data.index)
         {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
         }
@@ -407,7 +407,7 @@ impl Produce {
             for answer in &mut topic.partition_responses {
                 let name = &topic.name;
                 let index = answer.index;
-                let may_acknowledge = || broker.may_acknowledge(name, index);
+                let may_acknowledge = || broker.leadership.may_acknowledge(name, index);
                 if answer.error_code.is_none() && !broker.lease.wait_until(may_acknowledge).await {
                     answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
                     answer.base_offset = -1;

@@ -11,7 +11,7 @@ use crate::service;
 
 /// Returns the tagged field with this broker's report, as far as the client may describe its topics.
 pub(super) async fn report(call: &Call) -> Tags {
-    let mut report = service::recover_orders::report(&call.broker).await;
+    let mut report = service::recovery::recover_orders::report(&call.broker.recovery).await;
     let may_list = |topic: &str| call.may_list(Operation::Describe, ResourceType::Topic, topic);
     report.replicas.retain(|replica| may_list(&replica.name.topic));
     report.copies.retain(|copy| may_list(&copy.name.topic));
@@ -33,7 +33,7 @@ pub(super) async fn execute(call: &Call, tags: &Tags) -> Tags {
         None => refuse("the broker does not understand the orders of this version".to_owned()),
         Some(orders) => match orders.iter().find_map(|order| find_forbidden(call, order)) {
             Some(action) => refuse(format!("the user may not {action}")),
-            None => service::recover_orders::execute(&call.broker, &orders).await,
+            None => service::recovery::recover_orders::execute(&call.broker.recovery, &orders).await,
         },
     };
     recover_orders::to_tags(Extension::RecoveryOrders, &receipt)

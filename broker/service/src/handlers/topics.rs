@@ -14,7 +14,8 @@ use tokio::time::Instant;
 
 use super::placement::Placement;
 use super::stall_timer::StallTimer;
-use crate::service::{Broker, missed_deletions};
+use crate::service::Broker;
+use crate::service::roles::missed_deletions;
 use broker_common::names::{LONGEST_TOPIC, is_legal_in_topics};
 use broker_common::zk::json::{Assignment, BrokerInfo, TopicAssignment};
 use broker_common::zk::{ZkError, paths};
@@ -164,7 +165,7 @@ pub(super) async fn create(
     match broker.zk.create_topic(name, &topic, configs).await {
         Ok(()) => {
             if !configs.is_empty() {
-                broker.set_topic_overrides(name, configs.clone());
+                broker.settings.set_topic_overrides(name, configs.clone());
             }
             Ok(topic)
         }

@@ -27,8 +27,8 @@ use crate::service::{self, Broker};
 
 /// The coordinator; `None` while the broker starts or stops, or may have been replaced.
 pub(super) fn txn_coordinator(call: &Call) -> Option<Arc<Transactions>> {
-    let transactions = call.broker.transactions.get()?;
-    call.broker.may_coordinate(TRANSACTIONS_TOPIC).then(|| transactions.clone())
+    let transactions = call.broker.coordinators.transactions.get()?;
+    call.broker.leadership.may_coordinate(TRANSACTIONS_TOPIC).then(|| transactions.clone())
 }
 
 /// Clients that are older than PRODUCER_FENCED get the code that it was before.
@@ -110,7 +110,7 @@ pub(super) async fn verify(
     let codes = if unknown.is_empty() {
         Vec::new()
     } else {
-        service::verify(broker, transactional_id, producer, &unknown, knows_abortable).await
+        service::coordinators::txn::verification::verify(&broker.coordinators, transactional_id, producer, &unknown, knows_abortable).await
     };
     let mut codes = codes.into_iter();
 

@@ -19,7 +19,7 @@ use proto::kafka::{ErrorCode, Str};
 use super::groups::{await_reply, group_coordinator, identity, submit_commit};
 use super::records::check_allowed;
 use super::{Answer, Call, Handled};
-use crate::service::verify;
+use crate::service::coordinators::txn::verification::verify;
 
 /// From this version on producers know TRANSACTION_ABORTABLE (KIP-890).
 const WITH_ABORTABLE: i16 = 4;
@@ -127,7 +127,7 @@ async fn commit_verified(
                 ErrorCode::NONE
             } else {
                 let knows_abortable = call.api_version >= WITH_ABORTABLE;
-                verify(&call.broker, transactional_id, producer, &at, knows_abortable).await[0]
+                verify(&call.broker.coordinators, transactional_id, producer, &at, knows_abortable).await[0]
             };
             if code != ErrorCode::NONE {
                 return Some(vec![commit_error(code); commit.offsets.len()]);

@@ -4,11 +4,11 @@
 use proto::kafka::messages::write_txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 
 use super::{Call, Handled};
-use crate::service::write_markers;
+use crate::service::coordinators::txn::write_markers::write_markers;
 
 pub(super) fn handle(call: Call, request: WriteTxnMarkersRequest) -> Handled {
     Handled::pending(async move {
-        let markers = write_markers(&call.broker, &request.markers).await;
+        let markers = write_markers(&call.broker.coordinators, &request.markers).await;
         call.answer(&WriteTxnMarkersResponse { markers, ..WriteTxnMarkersResponse::default() })
     })
 }

@@ -22,7 +22,7 @@ struct PartitionMetrics<'a> {
 }
 
 pub(super) fn export_brokers(broker: &Broker, out: &mut MetricsBuilder) {
-    if !broker.is_controller() {
+    if !broker.cluster.is_controller() {
         return;
     }
 
@@ -67,7 +67,7 @@ pub(super) fn export_partitions(
     });
 
     let mut all: Vec<PartitionMetrics<'_>> = led.collect();
-    if broker.is_controller() {
+    if broker.cluster.is_controller() {
         all.extend(leaderless_partitions(&image));
     }
     export_partition_gauges(&all, out);

@@ -53,7 +53,7 @@ pub(super) async fn export_controller(broker: &Arc<Broker>, out: &mut MetricsBui
         meters.unclean_elections.get(),
     );
 
-    let asked = if broker.is_controller() {
+    let asked = if broker.cluster.is_controller() {
         query_controller(broker).await
     } else {
         Some(ControllerMetrics::default())
@@ -70,7 +70,7 @@ async fn query_controller(broker: &Arc<Broker>) -> Option<ControllerMetrics> {
     let (answer, answered) = oneshot::channel();
     let command = ControllerRequest::Metrics { answer };
     timeout(CONTROLLER_TIMEOUT, async {
-        broker.membership.send(command).await.ok()?;
+        broker.cluster.membership.send(command).await.ok()?;
         answered.await.ok()
     })
     .await
@@ -80,7 +80,7 @@ async fn query_controller(broker: &Arc<Broker>) -> Option<ControllerMetrics> {
 /// Metrics that every broker derives from the metadata.
 fn export_cluster(broker: &Broker, out: &mut MetricsBuilder<'_>) {
     let image = broker.metadata.load();
-    let active = broker.is_controller();
+    let active = broker.cluster.is_controller();
     let partitions = || image.topics.values().flat_map(|t| t.partitions.values());
     let here = |count: usize| if active { count } else { 0 };
     let offline = partitions().filter(|p| !image.nodes.contains_key(&p.leader)).count();

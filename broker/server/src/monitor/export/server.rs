@@ -196,7 +196,7 @@ pub(super) fn export_topics(broker: &Broker, out: &mut MetricsBuilder<'_>) {
 }
 
 pub(super) fn export_groups(broker: &Broker, out: &mut MetricsBuilder<'_>) {
-    let Some(groups) = broker.groups.get() else {
+    let Some(groups) = broker.coordinators.groups.get() else {
         return;
     };
 

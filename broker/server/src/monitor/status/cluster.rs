@@ -12,8 +12,9 @@ use broker_common::extensions::Extension;
 use broker_common::names::TopicPartition;
 use broker_common::probe::{Silence, probe_broker};
 use broker_common::zk::paths;
-use broker_service::service::end_offsets;
-use broker_service::service::{Broker, Connections};
+use broker_service::service::cluster::end_offsets;
+use broker_service::service::Broker;
+use broker_service::service::cluster::Connections;
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto_client::kafka_client::Connection;
@@ -46,7 +47,7 @@ pub(super) struct Asker {
 
 impl Asker {
     pub(super) async fn connect(&self, id: i32) -> Option<Connection> {
-        self.connections.get_or_connect(&self.broker, id).await.ok()
+        self.connections.get_or_connect(&self.broker.cluster, id).await.ok()
     }
 
     /// Asks the leaders of these partitions for the offsets at `timestamp`.
@@ -204,7 +205,7 @@ fn cluster_from_metadata(broker: &Broker, memberships: &Memberships) -> Cluster 
             ..Partition::default()
         });
 
-        let min_in_sync = broker.topic_config(&topic.name).min_insync_replicas;
+        let min_in_sync = broker.settings.topic_config(&topic.name).min_insync_replicas;
         let described =
             Topic { min_in_sync: min_in_sync.try_into().ok(), partitions: partitions.collect() };
         cluster.topics.insert(topic.name.to_string(), described);
@@ -224,7 +225,7 @@ fn cluster_from_metadata(broker: &Broker, memberships: &Memberships) -> Cluster 
 
 /// Returns no directories if the broker is too old for the request.
 async fn log_dirs(asker: &Asker, id: i32) -> Result<Vec<DescribeLogDirsResult>, Silence> {
-    let connection = asker.connections.get_or_connect(&asker.broker, id).await;
+    let connection = asker.connections.get_or_connect(&asker.broker.cluster, id).await;
     let connection = connection.map_err(|error| match error {
         Unreachable::Call(error) => Silence::from(error),
         Unreachable::NoAddress(_) => Silence::default(),

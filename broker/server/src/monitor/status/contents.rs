@@ -71,7 +71,7 @@ impl Stock {
 
 /// `168 h, 1.0 GiB`
 pub(super) fn retention_cell(broker: &Broker, topic: &str) -> Cell {
-    let config = broker.topic_config(topic);
+    let config = broker.settings.topic_config(topic);
     let mut limits = Vec::new();
     if config.cleanup_delete {
         limits.extend(match config.retention_ms {

@@ -116,7 +116,7 @@ impl Groups {
         let running = self.all.iter().map(|group| &group.listed);
         let running = running.filter(|group| group_protocols::uses_new_protocol(group));
         let names: Vec<String> = running.map(|group| group.group_id.to_string()).collect();
-        group_protocols::finding(&broker.brokers_without(GroupProtocol::Consumer), &names)
+        group_protocols::finding(&broker.settings.brokers_without(GroupProtocol::Consumer), &names)
     }
 
     /// Adds the table of all groups, or of those that read `topic`: the largest lag first.

@@ -18,7 +18,8 @@ use std::time::Duration;
 use broker_common::config::SecurityProtocol;
 use broker_common::names::TopicPartition;
 use broker_service::service::inquiry::{self, why};
-use broker_service::service::{Broker, Connections};
+use broker_service::service::Broker;
+use broker_service::service::cluster::Connections;
 use proto::zk::client::ConnectString;
 use proto_page::clients::ClientList;
 use proto_page::events::{self, Answers};
@@ -94,7 +95,7 @@ impl StatusPage {
                 format!("broker {}", broker.id),
                 MENU,
                 "metrics.http.status",
-                inquiry::audience(broker),
+                inquiry::audience(&broker.observations),
             )
             .with_protected_brokers(is_protected),
             asker: Asker {
@@ -127,7 +128,7 @@ impl StatusPage {
         match route {
             Route::Done(response) => response,
             Route::Why(question) => {
-                Site::why_response(&why::answer(&self.asker.broker, &question).await)
+                Site::why_response(&why::answer(&self.asker.broker.observations, &question).await)
             }
             Route::Page(query) => {
                 let mut page = self.page(&query).await;
@@ -325,7 +326,7 @@ async fn ask_zookeeper(broker: &Broker) -> Vec<Server> {
         }
     }
 
-    let tls = broker.zookeeper_tls.get().map(Arc::as_ref);
+    let tls = broker.cluster.zookeeper_tls.get().map(Arc::as_ref);
     query_servers(&mut servers, tls).await;
 
     // An open port proves nothing to a broker: it may be that of a proxy.

@@ -25,7 +25,7 @@ pub(super) async fn inquire(
 
 async fn inquire_one(asker: &Asker, id: i32, inquiry: &Inquiry) -> Option<Reply> {
     if id == asker.broker.id {
-        return inquiry::reply(&asker.broker, inquiry).await;
+        return inquiry::reply(&asker.broker.observations, inquiry).await;
     }
     let broker = asker.connect(id).await?;
     let response = broker.describe_log_dirs(WithLogs::None, inquiry.to_tags()).await.ok()?;

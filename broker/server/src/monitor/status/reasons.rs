@@ -27,7 +27,7 @@ impl Reasons<'_> {
         let search = async {
             let mut answer = match question {
                 Question::Recent => Answer::new(events::recent()),
-                _ => why::answer(&self.asker.broker, question).await,
+                _ => why::answer(&self.asker.broker.observations, question).await,
             };
             self.add_answers_of_others(question, &mut answer).await;
             answer

@@ -22,14 +22,14 @@ pub(super) async fn settings_page(query: &Query, broker: &Broker, topic: &str) -
         partitions.any(|one| one.replicas.contains(&broker.id))
     });
 
-    let read = timeout(ANSWER_TIMEOUT, broker.try_read_topic_overrides(topic));
+    let read = timeout(ANSWER_TIMEOUT, broker.settings.try_read_topic_overrides(topic));
     if !has_replica && !matches!(read.await, Ok(Ok(()))) {
         let note = "ZooKeeper has the settings of this topic, and does not answer.";
         page.notes.push(note.to_owned());
         return page;
     }
 
-    let mut keys = describe_topic(&broker.config().settings, &broker.topic_overrides(topic));
+    let mut keys = describe_topic(&broker.config().settings, &broker.settings.topic_overrides(topic));
     keys.sort_by(|a, b| (a.source, &a.name).cmp(&(b.source, &b.name)));
     let row = |at: usize| {
         let key = &keys[at];

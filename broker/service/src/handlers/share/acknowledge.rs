@@ -52,7 +52,7 @@ fn begin(call: &Call, request: ShareAcknowledgeRequest) -> Result<(PendingAcks, 
 
     let mut acks = PendingAcks::check(call, acks, request.is_renew_ack);
     let session = member.session_request(call, epoch);
-    call.broker.shares().with(|state, now_ms| {
+    call.broker.coordinators.shares().with(|state, now_ms| {
         let session = state.leader.begin(now_ms, session)?;
         acks.apply(state, now_ms, &session);
         acks.store(state, now_ms, &session);

@@ -30,7 +30,7 @@ use tracing::{debug, warn};
 use super::session::{PendingAcks, check_led, denied_topics};
 use crate::handlers::access::DeniedNames;
 use crate::handlers::{Call, group_configs, offload};
-use crate::service::share::Confirmation;
+use crate::service::coordinators::share::Confirmation;
 
 /// A read with `read_committed` lists the aborted transactions of all its bytes.
 const MAX_READ_COMMITTED_BYTES: usize = 4 << 20;
@@ -154,7 +154,7 @@ impl Acquisition {
         }
 
         // A request without any round has not started the write of its acknowledgements yet.
-        call.broker.shares().with(|state, now_ms| {
+        call.broker.coordinators.shares().with(|state, now_ms| {
             self.outcome.acks.store(state, now_ms, &self.session);
         });
         Ok(self.outcome)
@@ -181,7 +181,7 @@ impl Acquisition {
             return None;
         }
 
-        call.broker.shares().with(|state, now_ms| {
+        call.broker.coordinators.shares().with(|state, now_ms| {
             let mut readable = Vec::new();
             let mut without_start = Vec::new();
             let mut without_group = Vec::new();
@@ -234,7 +234,7 @@ impl Acquisition {
         let ends = list_offsets(call, partitions, latest).await?;
         let starts = list_offsets(call, partitions, query).await?;
         let mut has_chosen = false;
-        call.broker.shares().with(|state, now_ms| {
+        call.broker.coordinators.shares().with(|state, now_ms| {
             for ((led, start), end) in partitions.iter().zip(starts).zip(ends) {
                 match start.transpose().or(end.transpose()) {
                     Some(Ok(offset)) => {
@@ -295,7 +295,7 @@ impl Acquisition {
                 Ok(plan) if read_offset >= plan.offsets.high_watermark => {}
                 Ok(plan) => found.push(Found { led, read_offset, plan }),
                 Err(LogError::OffsetOutOfRange { start, end, .. }) => {
-                    call.broker.shares().with(|state, now_ms| {
+                    call.broker.coordinators.shares().with(|state, now_ms| {
                         (state.leader).on_out_of_range(
                             now_ms,
                             &self.session,
@@ -339,7 +339,7 @@ impl Acquisition {
             }
 
             let Led { key, leader_epoch, .. } = one.led;
-            let position = call.broker.shares().with(|state, now_ms| {
+            let position = call.broker.coordinators.shares().with(|state, now_ms| {
                 (state.leader).position(now_ms, &self.session, key, leader_epoch)
             });
             let Some(Position::At(next_offset)) = position else {
@@ -380,7 +380,7 @@ impl Acquisition {
     fn acquire(&mut self, call: &Call, scanned: Vec<(Found, Scanned)>) {
         let mut limit =
             AcquireLimit { max_records: self.limits.max_records, is_exact: self.limits.is_exact };
-        let taken = call.broker.shares().with(|state, now_ms| {
+        let taken = call.broker.coordinators.shares().with(|state, now_ms| {
             let session = &self.session;
             let mut taken = Vec::new();
             for (one, scanned) in scanned {

@@ -106,7 +106,7 @@ fn begin(
         forgotten: &forgotten,
         ..member.session_request(call, epoch)
     };
-    let acquisition = call.broker.shares().with(|state, now_ms| {
+    let acquisition = call.broker.coordinators.shares().with(|state, now_ms| {
         let session = state.leader.begin(now_ms, session)?;
         acks.apply(state, now_ms, &session);
         let mut keys = Vec::new();

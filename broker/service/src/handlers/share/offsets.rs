@@ -24,7 +24,7 @@ use proto::kafka::{ErrorCode, Str, Uuid};
 use crate::handlers::groups::{answer_when_ready, await_reply, group_coordinator};
 use crate::handlers::records::check_allowed;
 use crate::handlers::{Call, Handled, unique_by};
-use crate::service::end_offsets::fetch_end_offsets;
+use crate::service::cluster::end_offsets::fetch_end_offsets;
 
 /// Bytes of one append: half of the default of `max.message.bytes`.
 const MAX_RESET_BYTES: usize = 512 << 10;
@@ -78,8 +78,8 @@ pub(in crate::handlers) fn describe(
     Handled::pending(async move {
         let wanted = started_partitions(&mut response).map(|(at, _)| at);
         let wanted = wanted.collect();
-        let connections = &call.broker.shares().connections;
-        let ends = fetch_end_offsets(&call.broker, connections, wanted).await;
+        let connections = &call.broker.coordinators.shares().connections;
+        let ends = fetch_end_offsets(&call.broker.cluster, connections, wanted).await;
         for (at, one) in started_partitions(&mut response) {
             let lag = |end: &i64| (end.saturating_sub(one.start_offset) - one.lag).max(0);
             one.lag = ends.get(&at).map_or(-1, lag);
@@ -182,7 +182,7 @@ pub(in crate::handlers) fn alter(call: Call, request: AlterShareGroupOffsetsRequ
     }
 
     // the request may create the group
-    if let Some(why) = call.broker.refusal_of(GroupProtocol::Share) {
+    if let Some(why) = call.broker.settings.refusal_of(GroupProtocol::Share) {
         let why = Some(why.as_str().into());
         return call.answer_now(&refusal(ErrorCode::UNSUPPORTED_VERSION, why));
     }

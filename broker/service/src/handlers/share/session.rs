@@ -15,8 +15,8 @@ use proto::kafka::{ErrorCode, Str};
 use crate::handlers::Call;
 use crate::handlers::access::DeniedNames;
 use crate::handlers::records::leader_of;
-use crate::service::clients::Direction;
-use crate::service::share::{Confirmation, ShareRuntime};
+use crate::service::inquiry::clients::Direction;
+use crate::service::coordinators::share::{Confirmation, ShareRuntime};
 
 /// Length of a UUID with its hyphens, as in Java.
 const MAX_MEMBER_ID_CHARS: usize = 36;
@@ -48,12 +48,12 @@ impl<'a> ShareMember<'a> {
         }
         let member = member.filter(|id| (1..=MAX_MEMBER_ID_CHARS).contains(&id.chars().count()));
         let member = member.ok_or_else(|| invalid("A member id has 1 to 36 characters."))?;
-        Ok(Self { group, member, settings: call.broker.group_settings(group) })
+        Ok(Self { group, member, settings: call.broker.settings.group_settings(group) })
     }
 
     /// Returns a request that adds and forgets no partition.
     pub(super) fn session_request(&self, call: &Call, epoch: i32) -> SessionRequest<'a> {
-        let new_connection = || call.broker.shares().new_connection();
+        let new_connection = || call.broker.coordinators.shares().new_connection();
         let settings = &self.settings;
         SessionRequest {
             group: self.group,
@@ -97,7 +97,7 @@ pub(super) fn check_led(
 
     let known = image.partition(name, key.partition);
     let known = known.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
-    if known.leader != call.broker.id || !call.broker.may_lead(name, known) {
+    if known.leader != call.broker.id || !call.broker.leadership.may_lead(name, known) {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
 

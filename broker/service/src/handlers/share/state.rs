@@ -13,7 +13,7 @@ use proto::kafka::{ErrorCode, Str};
 
 use crate::handlers::refusals::Refusable;
 use crate::handlers::{Call, Handled};
-use crate::service::share::calls::{from_wire_runs, read_local, to_wire_runs, write_local};
+use crate::service::coordinators::share::calls::{from_wire_runs, read_local, to_wire_runs, write_local};
 
 pub(in crate::handlers) fn read(call: Call, request: ReadShareGroupStateRequest) -> Handled {
     let partitions = request.topics.iter().flat_map(|topic| {
@@ -22,7 +22,7 @@ pub(in crate::handlers) fn read(call: Call, request: ReadShareGroupStateRequest)
             (key, LeaderEpoch(one.leader_epoch))
         })
     });
-    let results = read_local(&call.broker, &request.group_id, partitions);
+    let results = read_local(&call.broker.coordinators, &request.group_id, partitions);
     Handled::pending(async move {
         let results = results.await;
         call.answer(&read_response(&request, results.into_iter(), None))
@@ -91,7 +91,7 @@ pub(in crate::handlers) fn write(call: Call, request: WriteShareGroupStateReques
         }
     }
 
-    let results = write_local(&call.broker, &request.group_id, states);
+    let results = write_local(&call.broker.coordinators, &request.group_id, states);
     Handled::pending(async move {
         let results = results.await;
         call.answer(&write_response(&request, results.into_iter(), None))

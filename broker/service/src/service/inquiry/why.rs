@@ -10,25 +10,25 @@ use proto_runtime::process::clock::now_ms;
 use proto_status::findings::damage;
 use proto_status::history::{self, Answer, Note, Question};
 
+use super::Observations;
 use super::metadata_report::broker_name;
-use crate::service::Broker;
 
 /// Partitions whose state an answer about a whole topic describes.
 const MAX_DESCRIBED_PARTITIONS: usize = 5;
 
 /// Answers a question to this broker.
-pub async fn answer(broker: &Broker, question: &Question) -> Answer {
+pub async fn answer(observed: &Observations, question: &Question) -> Answer {
     let asked = question.clone();
     let search = move || Answer::new(history::search(&asked));
     let mut answer = history::run_search(Box::new(search)).await;
-    let image = broker.metadata.load_full();
+    let image = observed.cluster.metadata.load_full();
     match question {
-        Question::Recent => describe_damage(broker, &image, None, &mut answer).await,
+        Question::Recent => describe_damage(observed, &image, None, &mut answer).await,
         Question::Controller => answer.add_note(&describe_controller(&image)),
-        Question::Group(group) => answer.add_note(&describe_coordinator(broker, &image, group)),
+        Question::Group(group) => answer.add_note(&describe_coordinator(observed, &image, group)),
         Question::Topic(topic, partition) => {
-            describe_topic(broker, &image, topic, *partition, &mut answer).await;
-            describe_damage(broker, &image, Some(topic), &mut answer).await;
+            describe_topic(observed, &image, topic, *partition, &mut answer).await;
+            describe_damage(observed, &image, Some(topic), &mut answer).await;
             answer.add_note(&describe_controller(&image));
         }
         Question::Session(_) | Question::Znode(_) | Question::Leader => {
@@ -48,8 +48,8 @@ fn describe_controller(image: &ClusterImage) -> String {
     }
 }
 
-fn describe_coordinator(broker: &Broker, image: &ClusterImage, group: &str) -> String {
-    let groups = broker.groups.get();
+fn describe_coordinator(observed: &Observations, image: &ClusterImage, group: &str) -> String {
+    let groups = observed.coordinators.groups.get();
     let partition =
         groups.and_then(|groups| groups.with_machine(|machine, _| machine.partition_for(group)));
     let state = partition.and_then(|partition| image.partition(OFFSETS_TOPIC, partition));
@@ -65,19 +65,19 @@ fn describe_coordinator(broker: &Broker, image: &ClusterImage, group: &str) -> S
 
 /// Adds this broker's damage in one topic or in all, and the dates of its last scrubs.
 async fn describe_damage(
-    broker: &Broker,
+    observed: &Observations,
     image: &ClusterImage,
     topic: Option<&str>,
     answer: &mut Answer,
 ) {
     let topics = topic.into_iter().map(str::to_owned).collect();
     let question = damage::Question { topics, ..damage::Question::default() };
-    let Ok(dirs) = broker.shards().scrub_status(&question).await else {
+    let Ok(dirs) = observed.shards.scrub_status(&question).await else {
         return;
     };
 
-    let node = image.nodes.get(&broker.id);
-    let servers = match node.and_then(|node| node.end_point(&broker.config().inter_broker_listener))
+    let node = image.nodes.get(&observed.cluster.id);
+    let servers = match node.and_then(|node| node.end_point(&observed.settings.config().inter_broker_listener))
     {
         Some(point) => format!("{}:{}", escape::name_or(&point.host, "HOST"), point.port),
         None => "HOST:9092".to_owned(),
@@ -85,12 +85,12 @@ async fn describe_damage(
 
     for (path, status) in dirs {
         let path = without_hidden(&path.to_string_lossy()).into_owned();
-        for finding in status.findings(broker.id, &path, &servers, now_ms()) {
+        for finding in status.findings(observed.cluster.id, &path, &servers, now_ms()) {
             answer.add_note(&format!("{} Next step: {}", finding.sentence, finding.command));
         }
 
         if let Some(ms) = status.report.last_pass_ms {
-            let dir = damage::describe_dir(broker.id, &path);
+            let dir = damage::describe_dir(observed.cluster.id, &path);
             answer
                 .add_note(&format!("The last scrub of {dir} ended at {}.", text::format_time(ms)));
         }
@@ -98,7 +98,7 @@ async fn describe_damage(
 }
 
 async fn describe_topic(
-    broker: &Broker,
+    observed: &Observations,
     image: &ClusterImage,
     topic: &str,
     wanted: Option<i32>,
@@ -122,10 +122,10 @@ async fn describe_topic(
             id => broker_name(image, id),
         };
         answer.add(Note::leader(&tp.to_string(), &leader, &state.replicas, &state.isr));
-        let kept = broker.shards().run_on(tp, |hosted| hosted.explain_kept(now_ms()));
+        let kept = observed.shards.run_on(tp, |hosted| hosted.explain_kept(now_ms()));
         // Only a broker with a replica knows its segments.
         if let Ok(Ok(kept)) = kept.await {
-            answer.add(Note::segments(broker.id, &kept));
+            answer.add(Note::segments(observed.cluster.id, &kept));
         }
     }
 

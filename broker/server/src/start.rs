@@ -56,11 +56,11 @@ use broker_cluster::replication::fetchers::Fetchers;
 use broker_cluster::txn::producer_id_blocks::skip_used_ids;
 use broker_cluster::txn::{ProducerIds, ZkBlocks};
 use broker_net::Net;
-use broker_service::service::coordinators::{attach_groups, attach_transactions};
-use broker_service::service::recovery::local_logs::BrokerLogs;
 use broker_service::service::Broker;
 use broker_service::service::cluster::first_metadata;
+use broker_service::service::coordinators::{attach_groups, attach_transactions};
 use broker_service::service::leadership::{full_disk, isr};
+use broker_service::service::recovery::local_logs::BrokerLogs;
 use broker_service::service::recovery::{deleted_topics, repair};
 
 pub use crate::addresses::own_hosts;
@@ -475,7 +475,12 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
 
     let (stop, stopped) = watch::channel(false);
     let (started, is_started) = oneshot::channel();
-    let logs = BrokerLogs { recovery: broker.recovery.clone(), roles_changed: broker.roles.changed.clone(), inventory, failed_dirs: failures.clone() };
+    let logs = BrokerLogs {
+        recovery: broker.recovery.clone(),
+        roles_changed: broker.roles.changed.clone(),
+        inventory,
+        failed_dirs: failures.clone(),
+    };
     let membership = ClusterMembership {
         elections: Arc::new(logs.elections().into()),
         logs: Arc::new(logs),

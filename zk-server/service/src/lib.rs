@@ -3,6 +3,8 @@
 
 pub mod admin;
 pub mod auth;
+mod clients;
+pub mod clock;
 pub mod config;
 pub mod core;
 pub mod election;
@@ -15,6 +17,7 @@ pub mod net;
 pub mod peer;
 pub mod quorum;
 pub mod session;
+pub mod start;
 pub mod store;
 pub mod threads;
 pub mod tree;

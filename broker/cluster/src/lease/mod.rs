@@ -30,7 +30,7 @@
 //! # Replacing a broker
 //!
 //! - The controller watches each broker that has announced a lease, and each broker watches the controller
-//!   (`service/broker_watch.rs`). A watcher has a connection for that alone.
+//!   (`service/leadership/broker_watch.rs`). A watcher has a connection for that alone.
 //! - A watcher that suspects a broker marks its registration `suspected`. A broker that has ZooKeeper removes the mark at once.
 //!   So a cut between brokers, a firewall or lost packets move no leadership.
 //! - The mark prevents renewals. When it has stood for a whole lease, the watcher changes it to `replaced`, if the znode's

@@ -2,7 +2,7 @@
 //! `SharePartition`.
 //!
 //! [`ShareLeader`] is a pure machine. Requests, batches of the log, answers of coordinators and time go in. Reads and writes
-//! of states, and confirmations, come out as [`Effect`]s. `service/share/mod.rs` is its driver.
+//! of states, and confirmations, come out as [`Effect`]s. `service/coordinators/share/mod.rs` is its driver.
 //!
 //! **A client is sent records, or the success of an acknowledgement, only after a state write that began later is
 //! committed.** The coordinator accepts writes only from the last reader of a state. So a leader that was replaced, or whose
@@ -30,7 +30,7 @@
 //! | place | what |
 //! | --- | --- |
 //! | `handlers/share/` | the requests |
-//! | `service/share/` | the driver of this machine, and its calls to coordinators |
+//! | `service/coordinators/share/` | the driver of this machine, and its calls to coordinators |
 //! | `group/share_store.rs` | the stored states, in the machine of the group coordinator |
 //! | `group/server_assigned/` | the members and their partitions, as in consumer groups |
 //! | [`broker_common::share_format`] | the text of a stored state, which the tools also read |

@@ -14,7 +14,9 @@ use broker_common::zk::controllers::{self, RecordError};
 use broker_common::zk::settings::{self, Stored, Unknown};
 use broker_common::zk::{access, json, paths, quotas};
 use broker_service::service::Broker;
-use broker_service::service::settings::stored_settings::{broker_entities, is_of_logs, topic_entity};
+use broker_service::service::settings::stored_settings::{
+    broker_entities, is_of_logs, topic_entity,
+};
 use broker_storage::threads::spawn_task;
 use bytes::Bytes;
 use proto::kafka::extensions::znodes::GROUP_ENTITY_TYPE;
@@ -146,7 +148,9 @@ async fn read_client(client: &ZkClient, broker: &Broker, entity: &str) -> Result
     set_user(&mut broker.access.scram_users(), entity, &config);
     match entity.split_once('/') {
         _ if is_refused => {}
-        Some((GROUP_ENTITY_TYPE, name)) => broker.settings.set_group_overrides(&text::decode(name), config),
+        Some((GROUP_ENTITY_TYPE, name)) => {
+            broker.settings.set_group_overrides(&text::decode(name), config)
+        }
         _ => set_quotas(broker, entity, &config).await,
     }
     Ok(())

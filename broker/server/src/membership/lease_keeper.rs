@@ -186,7 +186,8 @@ async fn ask_for_vouches(broker: Arc<Broker>, peer: BrokerId) {
 
 async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), Unreachable> {
     let client_id = format!("{VOUCH_CLIENT_PREFIX}{}", broker.id);
-    let connection = dial_peer(&*broker.cluster, peer, &client_id, Timeouts::of(ASK_TIMEOUT)).await?;
+    let connection =
+        dial_peer(&*broker.cluster, peer, &client_id, Timeouts::of(ASK_TIMEOUT)).await?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     loop {
         let sent_ms = broker.lease.now_ms();

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use broker_cluster::group::progress::Progress;
 use broker_common::names::TopicPartition;
-use broker_service::service::cluster::end_offsets::{Ends, fetch_end_offsets};
 use broker_service::service::Broker;
 use broker_service::service::cluster::Connections;
+use broker_service::service::cluster::end_offsets::{Ends, fetch_end_offsets};
 use broker_storage::metadata::ClusterImage;
 use tokio::sync::Mutex;
 

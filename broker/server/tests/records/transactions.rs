@@ -45,7 +45,10 @@ async fn coordinating(lines: &str) -> (Server, Coordinators) {
     for topic in ["t", OFFSETS_TOPIC, TRANSACTIONS_TOPIC] {
         server.topic(topic, 1, LogConfig::default(), true).await;
     }
-    let coordinators = (attach_groups(&server.broker.coordinators), attach_transactions(&server.broker.coordinators));
+    let coordinators = (
+        attach_groups(&server.broker.coordinators),
+        attach_transactions(&server.broker.coordinators),
+    );
     lead(&coordinators, 3).await;
     (server, coordinators)
 }

@@ -6,8 +6,8 @@ use proto_page::Audience;
 use proto_page::clients::{Identity, Report};
 
 use super::{Call, Needs};
-use crate::service::inquiry::clients::{Direction, cut_name};
 use crate::service::inquiry;
+use crate::service::inquiry::clients::{Direction, cut_name};
 
 /// The beginning of the software of our brokers and tools.
 const OWN_SOFTWARE: &str = "zk-kafka-tools ";
@@ -43,11 +43,13 @@ impl Call {
         let is_own = software.is_some_and(|name| name.starts_with(OWN_SOFTWARE));
         let is_broker = is_id_of_broker(client_id, is_own)
             && self.is_allowed_on_cluster(Operation::ClusterAction);
-        (!is_broker && inquiry::audience(&self.broker.observations) != Audience::Off).then(|| Identity {
-            client_id: client_id.to_owned(),
-            address: self.peer.address.ip().to_canonical().to_string(),
-            user: Some(cut_name(self.peer.principal.as_str()).to_owned()),
-            software: software.cloned(),
+        (!is_broker && inquiry::audience(&self.broker.observations) != Audience::Off).then(|| {
+            Identity {
+                client_id: client_id.to_owned(),
+                address: self.peer.address.ip().to_canonical().to_string(),
+                user: Some(cut_name(self.peer.principal.as_str()).to_owned()),
+                software: software.cloned(),
+            }
         })
     }
 

@@ -29,8 +29,8 @@ use proto_status::findings::problems;
 use tracing::warn;
 
 use super::{Call, Handled, recover_orders};
-use crate::service::inquiry;
 use crate::service::cluster::{members, quorum};
+use crate::service::inquiry;
 
 /// Longest name that a file system takes.
 const MAX_FILE_NAME_BYTES: usize = 255;

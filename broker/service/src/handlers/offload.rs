@@ -46,7 +46,8 @@ pub(super) async fn run_deferred_searches(broker: &Broker, found: Found) -> Opti
 /// Checks those that take long; `None`: the broker is going down.
 pub(super) async fn check(broker: &Broker, mut items: Vec<AppendItem>) -> Option<Vec<AppendItem>> {
     let heavy = items.iter().map(|item| {
-        is_slow_to_decompress(&item.records).then(|| broker.settings.log_config(&item.partition.topic))
+        is_slow_to_decompress(&item.records)
+            .then(|| broker.settings.log_config(&item.partition.topic))
     });
     let heavy: Vec<Option<LogConfig>> = heavy.collect();
     run_blocking(broker, move || {

@@ -16,8 +16,8 @@ use broker_storage::metrics::SoftwareCount;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-use crate::service::inquiry::clients::Senders;
 use crate::service::coordinators::share::ShareConnection;
+use crate::service::inquiry::clients::Senders;
 use crate::service::leadership::shared_lease::WatcherGuard;
 
 static NEXT_CONNECTION: AtomicU64 = AtomicU64::new(0);

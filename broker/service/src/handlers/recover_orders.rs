@@ -33,7 +33,9 @@ pub(super) async fn execute(call: &Call, tags: &Tags) -> Tags {
         None => refuse("the broker does not understand the orders of this version".to_owned()),
         Some(orders) => match orders.iter().find_map(|order| find_forbidden(call, order)) {
             Some(action) => refuse(format!("the user may not {action}")),
-            None => service::recovery::recover_orders::execute(&call.broker.recovery, &orders).await,
+            None => {
+                service::recovery::recover_orders::execute(&call.broker.recovery, &orders).await
+            }
         },
     };
     recover_orders::to_tags(Extension::RecoveryOrders, &receipt)

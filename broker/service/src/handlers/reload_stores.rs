@@ -36,7 +36,9 @@ pub(super) async fn reload_stores(
 fn reload_listener(broker: &Broker, listener: &str) -> Result<(), String> {
     let config = broker.config();
     let point = config.listeners.iter().find(|point| point.name.eq_ignore_ascii_case(listener));
-    let Some((point, acceptor)) = point.zip(broker.access.acceptor(listener)) else { return Ok(()) };
+    let Some((point, acceptor)) = point.zip(broker.access.acceptor(listener)) else {
+        return Ok(());
+    };
     let settings = config.read_fresh_tls_settings(point).map_err(|error| error.to_string())?;
 
     // Both directions get the new trust store, even if the certificate stays.

@@ -110,7 +110,14 @@ pub(super) async fn verify(
     let codes = if unknown.is_empty() {
         Vec::new()
     } else {
-        service::coordinators::txn::verification::verify(&broker.coordinators, transactional_id, producer, &unknown, knows_abortable).await
+        service::coordinators::txn::verification::verify(
+            &broker.coordinators,
+            transactional_id,
+            producer,
+            &unknown,
+            knows_abortable,
+        )
+        .await
     };
     let mut codes = codes.into_iter();
 

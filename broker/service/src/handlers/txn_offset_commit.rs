@@ -127,7 +127,8 @@ async fn commit_verified(
                 ErrorCode::NONE
             } else {
                 let knows_abortable = call.api_version >= WITH_ABORTABLE;
-                verify(&call.broker.coordinators, transactional_id, producer, &at, knows_abortable).await[0]
+                verify(&call.broker.coordinators, transactional_id, producer, &at, knows_abortable)
+                    .await[0]
             };
             if code != ErrorCode::NONE {
                 return Some(vec![commit_error(code); commit.offsets.len()]);

@@ -106,13 +106,46 @@ impl Broker {
         let replicas = Arc::new(ReplicaManager::new(BrokerId(id), shards.clone(), logs));
 
         let settings = Arc::new(LiveSettings::new(id, config, zk.clone(), replicas.clone()));
-        let cluster = Arc::new(ClusterView::new(id, zk.clone(), membership, settings.clone(), replicas.clone(), metrics.clone()));
+        let cluster = Arc::new(ClusterView::new(
+            id,
+            zk.clone(),
+            membership,
+            settings.clone(),
+            replicas.clone(),
+            metrics.clone(),
+        ));
         let leadership = Arc::new(Leadership::new(&cluster, settings.clone()));
         let lease = leadership.lease.clone();
-        let coordinators = Arc::new(Coordinators::new(cluster.clone(), settings.clone(), leadership.clone(), shards.clone(), metrics.clone()));
-        let recovery = Arc::new(Recovery::new(cluster.clone(), settings.clone(), replicas.clone(), coordinators.clone(), clock.clone()));
-        let observations = Arc::new(Observations::new(cluster.clone(), settings.clone(), coordinators.clone(), shards, clock.clone()));
-        let roles = Arc::new(Roles::new(cluster.clone(), settings.clone(), replicas.clone(), lease.clone(), coordinators.clone(), recovery.clone(), metrics.clone()));
+        let coordinators = Arc::new(Coordinators::new(
+            cluster.clone(),
+            settings.clone(),
+            leadership.clone(),
+            shards.clone(),
+            metrics.clone(),
+        ));
+        let recovery = Arc::new(Recovery::new(
+            cluster.clone(),
+            settings.clone(),
+            replicas.clone(),
+            coordinators.clone(),
+            clock.clone(),
+        ));
+        let observations = Arc::new(Observations::new(
+            cluster.clone(),
+            settings.clone(),
+            coordinators.clone(),
+            shards,
+            clock.clone(),
+        ));
+        let roles = Arc::new(Roles::new(
+            cluster.clone(),
+            settings.clone(),
+            replicas.clone(),
+            lease.clone(),
+            coordinators.clone(),
+            recovery.clone(),
+            metrics.clone(),
+        ));
 
         Self {
             id,

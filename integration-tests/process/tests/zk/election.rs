@@ -13,11 +13,11 @@ use harness::proc::{Port, TEST_TIMEOUT, wait_until};
 use harness::zk::{Ensemble, Kind};
 use proto::quorum::PeerState;
 use tokio::runtime::Runtime;
+use zk_service::clock::Clock;
 use zk_service::election::{Basis, Effect, Election, Settings};
 use zk_service::ids::{Epoch, Now, ServerId, Zxid};
 use zk_service::net::election::{ElectionNet, ElectionNetSettings, FromServer};
 use zk_service::quorum::View;
-use zk_service::threads::clock::Clock;
 
 /// A server that takes part in elections and does nothing else.
 struct Voter {

@@ -17,10 +17,10 @@ use harness::rng::{Rng, seed};
 use harness::zk::{Ensemble, Kind};
 use proto::quorum::{Notification, PacketType, PeerState, QuorumPacket};
 use tokio::runtime::Runtime;
+use zk_service::clock::Clock;
 use zk_service::ids::ServerId;
 use zk_service::net::election::{ElectionNet, ElectionNetSettings, FromServer};
 use zk_service::quorum::View;
-use zk_service::threads::clock::Clock;
 
 const OURS: Kind = Kind::Ours;
 

@@ -1,4 +1,4 @@
-//! A simulated broker's logs, as the elections by logs see them. Mirrors `service/local_logs.rs`.
+//! A simulated broker's logs, as the elections by logs see them. Mirrors `service/recovery/local_logs.rs`.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! A broker's scrubs and repairs, one step at a time, so that faults can happen between any two. Mirrors `service/repair/mod.rs`.
+//! A broker's scrubs and repairs, one step at a time, so that faults can happen between any two. Mirrors `service/recovery/repair/mod.rs`.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
 //! Retention of simulated brokers, with the clock and the settings that it depends on. The decisions are those of the shard.
-//! The knowledge of a topic's settings mirrors `service/stored_settings.rs`.
+//! The knowledge of a topic's settings mirrors `service/settings/stored_settings.rs`.
 
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::retry;

@@ -25,7 +25,7 @@ pub(super) struct Space {
     pub(super) filled_until: u64,
 }
 
-/// A broker's offers to leave the ISRs of a full disk. Mirrors `service/full_disk.rs`.
+/// A broker's offers to leave the ISRs of a full disk. Mirrors `service/leadership/full_disk.rs`.
 #[derive(Default)]
 pub(super) struct Withdrawals {
     /// the round in progress

@@ -1,5 +1,5 @@
 //! The controller's watch on each broker, and each broker's on the controller. The decisions are those of `broker_cluster::lease`,
-//! and the loops mirror `service/broker_watch.rs`.
+//! and the loops mirror `service/leadership/broker_watch.rs`.
 
 use std::time::Duration;
 

@@ -72,6 +72,10 @@ const PUBLISHED: &[(&str, &str)] = &[
     ("proto_status", "service_common"),
     ("zk_service::admin::http", "zk_server::net::admin"),
     ("zk_service::admin", "zk_server::net"),
+    ("zk_service::clients::voter_port", "zk_server::net::voter::port"),
+    ("zk_service::clients", "zk_server::net"),
+    ("zk_service::clock", "zk_server::threads::clock"),
+    ("zk_service::start", "zk_server::threads::start"),
     ("zk_service", "zk_server"),
     ("zk_tools::backup::files", "zk_server::store::backup"),
     ("zk_tools::backup", "zk_server::cli::backup"),
@@ -111,6 +115,8 @@ mod tests {
             ("proto_runtime::logging", "service_common::logging"),
             ("zk_service::admin::http", "zk_server::net::admin"),
             ("zk_service::admin::four_letter", "zk_server::net::four_letter"),
+            ("zk_service::clients::connection", "zk_server::net::connection"),
+            ("zk_service::start", "zk_server::threads::start"),
             ("zk_service::administration", "zk_server::administration"),
         ] {
             assert_eq!(published_name(target), name);

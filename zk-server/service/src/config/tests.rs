@@ -13,7 +13,8 @@ use super::key::{Key, Kind, Status};
 use super::{Config, JvmFlags, Sources, keys};
 use crate::core::Settings;
 use crate::ids::ServerId;
-use crate::threads::{member, prepare, start};
+use crate::start;
+use crate::threads::{member, prepare};
 
 const BASE: &str = "dataDir=/data\nclientPort=2181\n";
 

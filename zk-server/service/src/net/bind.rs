@@ -6,7 +6,7 @@ use proto_runtime::net::listen::{Listener, Options};
 use proto_runtime::net::port_holder;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use crate::threads::deferred_flush;
+use crate::net::deferred_flush;
 
 /// An address that could not be bound.
 pub(super) struct Obstacle {
@@ -74,7 +74,7 @@ pub(super) fn explain_bind_error(
 
 /// Names the process on the port of this server's own line. Several servers of an ensemble on one machine
 /// differ by their myid, which is easily copied.
-pub(super) fn describe_port_holder(port: u16, line: &str) -> String {
+pub(crate) fn describe_port_holder(port: u16, line: &str) -> String {
     let holder = search_processes(|| port_holder::describe(port));
     let may_be_a_server = ["(zk-server)", "(java)"].map(|name| holder.contains(name));
     let otherwise = if may_be_a_server.contains(&true) {
@@ -88,7 +88,7 @@ pub(super) fn describe_port_holder(port: u16, line: &str) -> String {
 }
 
 /// The first alternative for a taken port. It is empty if this container would end with the port's process.
-pub(super) fn stop_advice(port: u16) -> &'static str {
+pub(crate) fn stop_advice(port: u16) -> &'static str {
     if search_processes(|| port_holder::may_be_stopped(port)) {
         "stop what listens there, or "
     } else {

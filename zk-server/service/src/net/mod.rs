@@ -1,16 +1,13 @@
-//! The network side of the server: listener, connections, and what operators ask. Frames go to the
-//! core whole; nothing of the protocol beyond their length is read here.
+//! Sockets, below the core: the links between servers, and the parts of the client ports that the core writes to or that
+//! operators look at. Nothing here knows the core. What arrives from another server goes to a [`Member`].
 //!
 //! | module | what it is | in Java |
 //! | --- | --- | --- |
-//! | [`listener`] | binds, accepts | `NIOServerCnxnFactory` |
-//! | [`admission`] | how many may come in | `maxClientCnxns`, `maxCnxns` |
-//! | [`connection`], [`outbox`], `frames` | one connection | `NIOServerCnxn` |
-//! | [`turns`] | clients that wait while the server is busy | |
-//! | `sniff` | the protocol of a client, by the first bytes | `checkFourLetterWord` |
-//! | [`secure`] | clients with TLS | `NettyServerCnxnFactory` |
+//! | [`admission`] | how many clients may come in | `maxClientCnxns`, `maxCnxns` |
+//! | [`outbox`] | the bytes that wait for one client | `NIOServerCnxn` |
+//! | [`secure`] | the TLS of clients | `NettyServerCnxnFactory` |
 //! | [`quorum`] | links between leader and learners | `LearnerHandler`, `Learner` |
-//! | [`snapshot_rate_limit`] | what its two large commands may do and did | `RateLimiter` |
+//! | [`deferred_flush`] | writes that wait for the end of a thread's turn | |
 //! | `bind`, `dial` | listens on the ports between servers, connects to them | |
 //! | [`election`] | the election port | `QuorumCnxManager` |
 //! | [`voter`] | the one port of a Kafka node's voter | |
@@ -20,72 +17,65 @@
     reason = "this module is the driver of sockets: it starts tasks and reads clocks"
 )]
 
+use std::fmt::Debug;
 use std::net::SocketAddr;
-use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
+use proto::quorum::QuorumPacket;
 use proto_runtime::metrics::Counter;
+use proto_runtime::process::limits::Descriptors;
 
-use crate::admin::four_letter;
-use crate::config::{Config, Limits};
-use crate::ids::Zxid;
-use crate::store::SnapshotUpload;
-use crate::threads::core::Core;
-use crate::threads::log::LogQueue;
+use crate::ids::{LinkId, Now, ServerId};
+use crate::peer::{Peer, PeerInput};
 
 pub mod admission;
-mod bind;
-pub mod connection;
+pub(crate) mod bind;
+pub mod deferred_flush;
 mod dial;
 pub mod election;
 pub mod environment;
-mod frames;
-pub mod listener;
 pub mod outbox;
 mod peer_auth;
 pub mod peer_tls;
 pub(crate) mod pending_handshakes;
 pub mod quorum;
 pub mod secure;
-pub mod snapshot_rate_limit;
-mod sniff;
-pub mod turns;
 pub mod voter;
 
-/// State that all connections and the operators' interfaces share.
+/// This server, as the ports between servers see it.
+pub trait Member: Debug + Send + Sync {
+    fn now(&self) -> Now;
+
+    fn handle_peer_input(&self, input: PeerInput);
+
+    /// Takes the packets of one socket read.
+    fn handle_packets(&self, link: LinkId, packets: &mut dyn Iterator<Item = QuorumPacket>);
+
+    /// Calls `visit` under the lock of the core, unless this server is alone.
+    fn visit_peer(&self, visit: &mut dyn FnMut(&mut Peer));
+
+    /// Warns that a connection to the quorum port was closed because it did not come from a server.
+    fn warn_of_non_server(&self, peer: SocketAddr, why: &str);
+
+    /// Counts the time that it took to close a link.
+    fn record_closing(&self, took: Duration);
+
+    /// Closes the connection for the votes of another server.
+    fn disconnect_election(&self, other: ServerId);
+}
+
+/// The state of the client ports. Their connections change it, and operators read it.
 #[derive(Debug)]
-pub struct Net {
-    pub core: Arc<Core>,
-    pub log: Arc<LogQueue>,
-    pub config: Config,
-    /// zoo.cfg as it was read
-    pub initial_config: String,
-    /// the path of zoo.cfg; `None`: the command line has the settings
-    pub config_file: Option<PathBuf>,
-    pub limits: Limits,
+pub struct ClientPorts {
     pub admission: Arc<admission::Admission>,
-    pub turns: turns::Turns,
     pub counters: NetCounters,
     pub bound: ClientPortBound,
     /// `secureClientPort` as it is bound
     pub secure_bound: ClientPortBound,
     /// none where no port takes TLS
     pub secure: Option<secure::Secure>,
-    /// set if this server is the voter of a Kafka node
-    pub voter: Option<Arc<voter::Voter>>,
-    pub admin_port: Option<u16>,
-    pub startup: Startup,
-    pub scrub: crate::threads::scrub::ScrubState,
-    pub open_files: proto_runtime::process::limits::OpenFiles,
-    pub descriptors: Arc<proto_runtime::process::limits::Descriptors>,
-    /// the mask of `stmk`; it has no effect, as in Java without trace logging
-    pub trace_mask: AtomicI64,
-    pub wrong_port: WrongPort,
-    pub refused_words: four_letter::RefusedWords,
-    /// takes snapshots from operators
-    pub intake: SnapshotUpload,
-    pub snapshot_rate_limit: snapshot_rate_limit::SnapshotRateLimit,
+    pub descriptors: Arc<Descriptors>,
 }
 
 /// The client port as it is bound: zoo.cfg may say 0, and a reconfiguration another one.
@@ -106,20 +96,6 @@ impl ClientPortBound {
     }
 }
 
-/// Durations of the start.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Startup {
-    /// milliseconds for everything
-    pub load_ms: u64,
-    /// of these for the snapshot
-    pub snapshot_ms: u64,
-    /// transactions of the log, and milliseconds for them
-    pub replayed: u64,
-    pub replay_ms: u64,
-    /// the snapshot that it began with: zxid, and when it was written (seconds since 1970)
-    pub snapshot: Option<(Zxid, i64)>,
-}
-
 /// Counters of the network layer.
 #[derive(Debug, Default)]
 pub struct NetCounters {
@@ -134,42 +110,5 @@ impl NetCounters {
         self.sessionless_expired.reset();
         self.dropped.reset();
         self.insecure_admin.reset();
-    }
-}
-
-/// Warns once of each wrong protocol on the client port.
-#[derive(Debug, Default)]
-pub struct WrongPort {
-    http: AtomicBool,
-    tls: AtomicBool,
-    kafka: AtomicBool,
-}
-
-impl WrongPort {
-    fn warn_of_http(&self, peer: SocketAddr, admin_port: Option<u16>) {
-        if !self.http.swap(true, Ordering::AcqRel) {
-            let advice = admin_port.map_or_else(String::new, |port| {
-                format!("; the AdminServer answers on port {port}")
-            });
-            tracing::warn!("{peer} sent an HTTP request to the client port{advice}. Said once.");
-        }
-    }
-
-    fn warn_of_tls(&self, peer: SocketAddr) {
-        if !self.tls.swap(true, Ordering::AcqRel) {
-            tracing::warn!(
-                "{peer} sent a TLS hello to the client port, which serves plain text: take TLS off in \
-                 the client, or use the secureClientPort. Said once."
-            );
-        }
-    }
-
-    fn warn_of_kafka(&self, peer: SocketAddr) {
-        if !self.kafka.swap(true, Ordering::AcqRel) {
-            tracing::warn!(
-                "{peer} sent a Kafka request to ZooKeeper's client port: its bootstrap.servers or \
-                 --broker-list should name a broker. Said once."
-            );
-        }
     }
 }

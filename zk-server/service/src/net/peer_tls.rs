@@ -30,7 +30,7 @@ pub(super) enum PeerRefusal {
 
 /// A connection that another server has opened.
 #[derive(Debug)]
-pub(super) enum Incoming {
+pub(crate) enum Incoming {
     Socket(TcpStream),
     /// A connection that has passed the TLS, the login and the greeting of a voter's port.
     Greeted(Box<Duplex>),

@@ -17,7 +17,7 @@ const CROWDED: usize = 4;
 
 /// Connections that have not identified themselves.
 #[derive(Debug, Default)]
-pub(super) struct PendingHandshakes {
+pub(crate) struct PendingHandshakes {
     places: Mutex<Places>,
     /// one that was evicted is gone
     gone: Notify,
@@ -41,7 +41,7 @@ struct Waiting {
 
 /// Given back when it is dropped.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(crate) struct Place {
     id: u64,
     all: Arc<PendingHandshakes>,
     evicted: Arc<Notify>,
@@ -53,7 +53,7 @@ impl PendingHandshakes {
     }
 
     /// Waits until evicted connections are closed, so that they do not use up the last descriptors.
-    pub(super) async fn wait_for_evictions(&self) {
+    pub(crate) async fn wait_for_evictions(&self) {
         let any = || {
             let places = self.lock();
             places.open > places.waiting.len()
@@ -67,7 +67,7 @@ impl PendingHandshakes {
 
     /// There is always a place: of a host that has its share the oldest goes, of all the oldest of the
     /// host that has most.
-    pub(super) fn acquire(self: &Arc<Self>, from: IpAddr, crowded: bool) -> Place {
+    pub(crate) fn acquire(self: &Arc<Self>, from: IpAddr, crowded: bool) -> Place {
         let host = host_key(from);
         let mut places = self.lock();
         if places.count(host) >= PER_HOST {

@@ -3,7 +3,6 @@
 //! One thread does the arithmetic of all handshakes, so that many new clients do not delay the others.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
@@ -12,11 +11,10 @@ use proto_client::four_letter::{self, Limits};
 use proto_runtime::metrics::Counter;
 use proto_security::tls::{
     Accepted, Acceptor, Connector, HostError, HostRule, Password, Refusal, Remote, Settings,
-    Source, StoreSettings, Summary, TlsError, Usage, describe_needed_name, finish, is_tls, kept,
+    Source, StoreSettings, Summary, TlsError, Usage, describe_needed_name, kept,
 };
 use tokio::net::TcpStream;
 
-use super::{Net, connection};
 use crate::config::{Config, PortTlsError};
 
 /// Protocols of a client port.
@@ -30,7 +28,7 @@ pub enum PortProtocols {
 
 /// Reason for which a client is turned away. Each text continues a sentence that begins with its address.
 #[derive(Debug, thiserror::Error)]
-enum ClientRefusal {
+pub(crate) enum ClientRefusal {
     #[error("{0}; it may come again (netty.server.outstandingHandshake.limit)")]
     Crowded(Refusal),
     #[error(transparent)]
@@ -144,7 +142,7 @@ impl Secure {
     }
 
     /// Does the handshake, and verifies the client's host if the configuration asks for that.
-    async fn accept(
+    pub(crate) async fn accept(
         &self,
         stream: &TcpStream,
         peer: SocketAddr,
@@ -159,6 +157,18 @@ impl Secure {
             verified.map_err(ClientRefusal::Host)?;
         }
         Ok(accepted)
+    }
+
+    /// Counts a refused handshake, and logs it unless it repeats.
+    pub(crate) fn record_refusal(&self, peer: SocketAddr, refusal: &ClientRefusal) {
+        match refusal {
+            ClientRefusal::Crowded(_) => self.exceeded.add(1),
+            _ => self.failed.add(1),
+        }
+        let why = refusal.to_string();
+        if self.acceptor.may_complain(peer, &why) {
+            tracing::warn!("Closing the connection of {peer}: {why}");
+        }
     }
 
     pub fn reset(&self) {
@@ -211,49 +221,4 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
     let host = host.to_owned();
     let port = port.port;
     answer.map_err(|error| SecureWordError::Exchange { host, port, error })
-}
-
-/// Serves an admitted connection of a port that takes TLS.
-pub(super) async fn serve(
-    stream: TcpStream,
-    peer: SocketAddr,
-    net: &Arc<Net>,
-    speaks: PortProtocols,
-) {
-    let Some(secure) = &net.secure else {
-        return;
-    };
-
-    if speaks == PortProtocols::Both {
-        let limit = Duration::from_millis(net.limits.sessionless_timeout_ms);
-        let mut first = [0];
-        match tokio::time::timeout(limit, stream.peek(&mut first)).await {
-            Ok(Ok(1)) if !is_tls(first[0]) => {
-                return connection::serve(stream, None, peer, net).await;
-            }
-            Ok(Ok(1)) => {}
-            _ => return,
-        }
-    }
-
-    // On the heap, and gone after the handshake: the connection may last for months.
-    match Box::pin(secure.accept(&stream, peer)).await {
-        Ok(accepted) => connection::serve(stream, Some(Box::new(accepted)), peer, net).await,
-        Err(ClientRefusal::Handshake(Refusal::Silent)) => {}
-        Err(refusal) => {
-            record_refusal(secure, peer, &refusal);
-            finish(&stream).await;
-        }
-    }
-}
-
-fn record_refusal(secure: &Secure, peer: SocketAddr, refusal: &ClientRefusal) {
-    match refusal {
-        ClientRefusal::Crowded(_) => secure.exceeded.add(1),
-        _ => secure.failed.add(1),
-    }
-    let why = refusal.to_string();
-    if secure.acceptor.may_complain(peer, &why) {
-        tracing::warn!("Closing the connection of {peer}: {why}");
-    }
 }

@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::task::Waker;
 
 use bytes::Bytes;
 use hashbrown::HashMap;
@@ -14,16 +15,16 @@ use proto_runtime::net::complaints::Complaints;
 use proto_security::tls::Wire;
 use tokio::sync::{Notify, mpsc, oneshot};
 
-use super::clock::Clock;
-use super::deferred_flush;
 use super::ensemble::Ensemble;
 use super::events::{CoreEvent, report};
 use super::log::LogQueue;
+use crate::clock::Clock;
 use crate::core::io::{Input, Output, Ticket};
 use crate::core::server::Server;
 use crate::core::stats::Stats;
 use crate::core::{Event, Settings};
 use crate::ids::{ConnId, LinkId, Now};
+use crate::net::deferred_flush;
 use crate::net::outbox::{Backlog, Conn};
 use crate::net::quorum::Link;
 use crate::peer::{Peer, PeerEvent, PeerInput, PeerOutput, PeerStatus};
@@ -37,6 +38,8 @@ pub struct Core {
     state: Mutex<State>,
     clock: Clock,
     log: Arc<LogQueue>,
+    /// wakes the log thread at the end of a turn
+    log_waker: Waker,
     /// the other servers
     ensemble: Option<Arc<Ensemble>>,
     /// logins that failed
@@ -121,6 +124,7 @@ impl Core {
                 peer_outputs: Vec::new(),
             }),
             clock,
+            log_waker: Waker::from(log.clone()),
             log,
             ensemble,
             complaints: Complaints::default(),
@@ -180,15 +184,6 @@ impl Core {
 
     pub fn ensemble(&self) -> Option<&Arc<Ensemble>> {
         self.ensemble.as_ref()
-    }
-
-    /// Warns that a connection to the quorum port was closed because it did not come from a server.
-    pub fn warn_of_non_server(&self, peer: SocketAddr, why: &str) {
-        if let Some(ensemble) = &self.ensemble {
-            let line = format!("Closing the connection of {peer} on the quorum port");
-            let now = self.clock.now().mono_us;
-            ensemble.host_warnings.warn(peer.ip(), now, &line, why);
-        }
     }
 
     /// Connections that are open, those of four-letter words included.
@@ -577,7 +572,7 @@ impl Core {
     }
 
     fn finish(&self, after: AfterUnlock) {
-        deferred_flush::defer(after.logged.then_some(&self.log), after.links);
+        deferred_flush::defer(after.logged.then_some(&self.log_waker), after.links);
         for link in &after.closed {
             link.close();
         }

@@ -13,7 +13,7 @@ const WARN_AGAIN_AFTER: Duration = Duration::from_secs(60);
 
 /// Since when the log thread has been waiting for the disk.
 #[derive(Debug, Default)]
-pub(super) struct Waiting(Mutex<Option<Instant>>);
+pub(crate) struct Waiting(Mutex<Option<Instant>>);
 
 impl Waiting {
     pub(super) fn begin(&self) {
@@ -28,7 +28,7 @@ impl Waiting {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = since;
     }
 
-    pub(super) fn since(&self) -> Option<Instant> {
+    pub(crate) fn since(&self) -> Option<Instant> {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -56,7 +56,7 @@ impl LastWarning {
 }
 
 /// Looks once a second, also whether the disks have room. Never returns.
-pub(super) async fn run_watchdog(queue: Arc<LogQueue>, folder: &Path) {
+pub(crate) async fn run_watchdog(queue: Arc<LogQueue>, folder: &Path) {
     let mut last_warning = LastWarning::default();
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;

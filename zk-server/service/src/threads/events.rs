@@ -292,7 +292,7 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
 }
 
 /// A server orders writes from now on. Test suites wait for this line of Java's.
-pub(super) fn report_writes_begin(server: ServerId) {
+pub(crate) fn report_writes_begin(server: ServerId) {
     tracing::info!("PrepRequestProcessor (sid:{server}) started");
 }
 

@@ -32,7 +32,7 @@ pub fn check_keytabs(config: &Config) -> Result<(), KerberosError> {
 }
 
 /// Starts the task that answers `Output::CheckTicket`, if clients log in with Kerberos.
-pub(super) fn start(config: &Config, core: &Arc<Core>) {
+pub(crate) fn start(config: &Config, core: &Arc<Core>) {
     let Some(kerberos) = &config.access.logins.kerberos else {
         return;
     };

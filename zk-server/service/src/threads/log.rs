@@ -84,7 +84,7 @@ pub struct LogQueue {
     stop: AtomicBool,
     metrics: Mutex<LogMetrics>,
     /// for the disk, to finish what was appended
-    pub(super) waiting: Waiting,
+    pub(crate) waiting: Waiting,
     /// from the start of the log thread to its end
     jobs: OnceLock<Weak<Jobs>>,
 }
@@ -137,6 +137,12 @@ impl LogMetrics {
     /// Counters back to zero; the last snapshot stays known.
     pub fn reset(&mut self) {
         *self = Self { last_snapshot: self.last_snapshot, ..Self::default() };
+    }
+}
+
+impl std::task::Wake for LogQueue {
+    fn wake(self: Arc<Self>) {
+        Self::wake(&self);
     }
 }
 
@@ -213,7 +219,7 @@ impl LogQueue {
     }
 
     /// Applies the limits of the files that are set aside, at once and then after each hour. Never returns.
-    pub(super) async fn expire_hourly(self: Arc<Self>) {
+    pub(crate) async fn expire_hourly(self: Arc<Self>) {
         let mut hours = 0;
         loop {
             self.push(Order::Expire { hours });
@@ -239,7 +245,7 @@ impl LogQueue {
     }
 
     /// Orders that the thread has not taken yet.
-    pub(super) fn waiting_orders(&self) -> usize {
+    pub(crate) fn waiting_orders(&self) -> usize {
         self.lock().waiting.len()
     }
 

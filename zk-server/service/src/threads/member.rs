@@ -8,13 +8,13 @@ use proto_runtime::logging::STARTUP;
 use proto_runtime::net::listen::OwnHosts;
 use proto_runtime::process::limits::Descriptors;
 
-use super::clock::Clock;
 use super::core::Core;
 use super::ensemble::Ensemble;
 use super::log::LogQueue;
 use super::oracle;
 use super::prepare::{self, StartError, unexpected_error};
 use super::quorum_report;
+use crate::clock::Clock;
 use crate::config::{Config, is_wildcard};
 use crate::election;
 use crate::ids::ServerId;
@@ -28,7 +28,7 @@ use crate::store::{Loaded, Worker};
 use crate::zab;
 
 /// The core of this server as a member; it does nothing before its first tick.
-pub(super) async fn build_core(
+pub(crate) async fn build_core(
     config: &Config,
     worker: &mut Worker,
     loaded: Loaded,
@@ -89,7 +89,7 @@ pub(super) async fn build_core(
     let ensemble = Arc::new(Ensemble::new(me, quorum.clone(), elections.clone(), active));
     let peer = Peer::new(peer_settings(config, me), start, clock.now());
     let core = Arc::new(Core::for_member(peer, ensemble, clock, queue));
-    quorum.attach_core(&core);
+    quorum.attach_core(Arc::<Core>::downgrade(&core));
 
     if let Some(path) = &config.ensemble.oracle {
         oracle::spawn_watcher(path.clone(), &core).map_err(|error| {
@@ -177,7 +177,7 @@ pub(crate) fn election_net_settings(
 }
 
 /// Returns the hosts of the election port, if a start needs one of them.
-pub(super) fn election_hosts(config: &Config) -> Option<OwnHosts> {
+pub(crate) fn election_hosts(config: &Config) -> Option<OwnHosts> {
     let own = config.members.quorum.server(config.server_id?)?;
     let has_port = config.members.distributed && config.voter.is_none();
     // With `electionPortBindRetry=0`, a name may get its address only after the client port has answered a probe.

@@ -19,13 +19,27 @@ use crate::config::Config;
 use crate::core::Settings;
 use crate::core::settings::ZXIDS_PER_EPOCH;
 use crate::ids::{ServerId, Zxid};
-use crate::net::{Startup, environment};
+use crate::net::environment;
 use crate::quorum::View;
 use crate::store::{
     Compression, DatabaseSettings, FolderLock, Loaded, RealDisk, Store, StoreConfig, StoreError,
     Worker, names,
 };
 use crate::tree::EphemeralTypes;
+
+/// Durations of the start.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Startup {
+    /// milliseconds for everything
+    pub(crate) load_ms: u64,
+    /// of these for the snapshot
+    pub(crate) snapshot_ms: u64,
+    /// transactions of the log, and milliseconds for them
+    pub(crate) replayed: u64,
+    pub(crate) replay_ms: u64,
+    /// the snapshot that it began with: zxid, and when it was written (seconds since 1970)
+    pub(crate) snapshot: Option<(Zxid, i64)>,
+}
 
 /// Why a server did not start, in one sentence, and the exit code of Java's `ExitCode`.
 #[derive(Debug)]
@@ -35,15 +49,15 @@ pub struct StartError {
 }
 
 /// State restored from the files.
-pub(super) struct RestoredState {
-    pub(super) worker: Worker,
-    pub(super) loaded: Loaded,
-    pub(super) folders: FolderLock,
-    pub(super) startup: Startup,
+pub(crate) struct RestoredState {
+    pub(crate) worker: Worker,
+    pub(crate) loaded: Loaded,
+    pub(crate) folders: FolderLock,
+    pub(crate) startup: Startup,
 }
 
 /// Reads snapshot and log.
-pub(super) fn load_database(config: &Config) -> Result<RestoredState, StartError> {
+pub(crate) fn load_database(config: &Config) -> Result<RestoredState, StartError> {
     let begun = Instant::now();
     let store = Store::open(Arc::new(RealDisk), store_config(config))
         .map_err(|e| refuse_data(config, folder_error(&e)))?;
@@ -344,6 +358,6 @@ fn advice_for(kind: ErrorKind) -> String {
     advice.to_owned()
 }
 
-pub(super) fn unexpected_error(error: impl ToString) -> StartError {
+pub(crate) fn unexpected_error(error: impl ToString) -> StartError {
     StartError { message: error.to_string(), exit_code: 1 }
 }

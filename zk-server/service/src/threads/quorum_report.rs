@@ -9,8 +9,8 @@ use std::time::Duration;
 use proto_runtime::logging::STARTUP;
 use proto_status::history::{self, Kind};
 
-use super::clock::Clock;
 use super::core::Core;
+use crate::clock::Clock;
 use crate::election::links::Contact;
 use crate::ids::ServerId;
 use crate::quorum::View;

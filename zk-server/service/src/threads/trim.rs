@@ -11,7 +11,7 @@ const TRIM_INTERVAL: Duration = Duration::from_secs(30);
 /// A server with less memory than this is not worth a trim.
 const MAX_IGNORED_BYTES: u64 = 16 << 20;
 
-pub(super) async fn trim_regularly() {
+pub(crate) async fn trim_regularly() {
     loop {
         tokio::time::sleep(TRIM_INTERVAL).await;
         if anonymous_bytes().is_some_and(|bytes| bytes > MAX_IGNORED_BYTES) {

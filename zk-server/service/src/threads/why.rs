@@ -6,9 +6,9 @@ use std::path::Path;
 use proto_runtime::format::text::{self, format_duration};
 use proto_status::history::{self, Answer, Entry, Kind, MAX_ENTRIES, Question};
 
+use super::core::Core;
 use crate::config::Config;
 use crate::ids::SessionId;
-use crate::net::Net;
 use crate::store::log_search::{self, Effect, Found, Match, Target};
 use crate::store::{RealDisk, StoreError};
 use crate::tree::txn;
@@ -19,7 +19,7 @@ const MAX_SEARCHED_BYTES: u64 = 128 << 20;
 const TRANSACTION_LOG: &str = "transaction log";
 
 /// Begins the history of this server.
-pub(super) fn open_history(config: &Config) {
+pub(crate) fn open_history(config: &Config) {
     let name = match config.server_id {
         Some(id) if config.members.distributed => format!("server {id}"),
         _ => "zk-server".to_owned(),
@@ -29,12 +29,12 @@ pub(super) fn open_history(config: &Config) {
 }
 
 /// Answers a question to this running server.
-pub async fn answer(net: &Net, question: &Question) -> Answer {
-    let log_dir = net.config.data_log_dir.clone();
+pub async fn answer(core: &Core, config: &Config, question: &Question) -> Answer {
+    let log_dir = config.data_log_dir.clone();
     let asked = question.clone();
     let work = move || explain(&log_dir, &asked, &history::search, MAX_SEARCHED_BYTES);
     let mut answer = history::run_search(Box::new(work)).await;
-    if let Some(note) = describe_present_state(net, question) {
+    if let Some(note) = describe_present_state(core, question) {
         answer.add_note(&note);
     }
     answer
@@ -54,14 +54,14 @@ pub fn answer_from_files(
     Ok(explain(log_dir, question, &recorded, u64::MAX))
 }
 
-fn describe_present_state(net: &Net, question: &Question) -> Option<String> {
+fn describe_present_state(core: &Core, question: &Question) -> Option<String> {
     match question {
-        Question::Znode(path) => net.core.with_server(|server| {
+        Question::Znode(path) => core.with_server(|server| {
             let exists = server.database().tree().find(path).is_some();
             let state = if exists { "exists" } else { "does not exist" };
             format!("{} {state} now.", text::format_name(path))
         }),
-        Question::Session(id) => net.core.with_server(|server| {
+        Question::Session(id) => core.with_server(|server| {
             let here =
                 server.connections().find(|conn| conn.open && conn.session == SessionId(*id));
             match here.map(|conn| conn.peer) {
@@ -72,7 +72,7 @@ fn describe_present_state(net: &Net, question: &Question) -> Option<String> {
                 None => format!("Session 0x{id:x} is not open."),
             }
         }),
-        Question::Leader => Some(match net.core.peer_status().map(|peer| peer.leader) {
+        Question::Leader => Some(match core.peer_status().map(|peer| peer.leader) {
             None => "This server is not in an ensemble.".to_owned(),
             Some(None) => "This server has no leader now.".to_owned(),
             Some(Some(leader)) => format!("Server {leader} leads now."),

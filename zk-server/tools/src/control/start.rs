@@ -11,7 +11,7 @@ use proto_runtime::process::runner::Service;
 use proto_status::control::{owner_of, unit_of_main_process};
 use zk_service::config::{self, JvmFlags};
 use zk_service::net::environment::user_name;
-use zk_service::threads::start::own_hosts;
+use zk_service::start::own_hosts;
 
 use super::client_port::ClientPort;
 use super::{Instance, MAIN_CLASS, POLL_INTERVAL, announce, create_with_folder, fail, folder_of};

@@ -17,9 +17,9 @@ use std::time::Duration;
 
 use broker_common::config::SecurityProtocol;
 use broker_common::names::TopicPartition;
-use broker_service::service::inquiry::{self, why};
 use broker_service::service::Broker;
 use broker_service::service::cluster::Connections;
+use broker_service::service::inquiry::{self, why};
 use proto::zk::client::ConnectString;
 use proto_page::clients::ClientList;
 use proto_page::events::{self, Answers};

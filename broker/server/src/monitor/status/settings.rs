@@ -29,7 +29,8 @@ pub(super) async fn settings_page(query: &Query, broker: &Broker, topic: &str) -
         return page;
     }
 
-    let mut keys = describe_topic(&broker.config().settings, &broker.settings.topic_overrides(topic));
+    let mut keys =
+        describe_topic(&broker.config().settings, &broker.settings.topic_overrides(topic));
     keys.sort_by(|a, b| (a.source, &a.name).cmp(&(b.source, &b.name)));
     let row = |at: usize| {
         let key = &keys[at];

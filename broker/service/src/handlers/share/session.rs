@@ -15,8 +15,8 @@ use proto::kafka::{ErrorCode, Str};
 use crate::handlers::Call;
 use crate::handlers::access::DeniedNames;
 use crate::handlers::records::leader_of;
-use crate::service::inquiry::clients::Direction;
 use crate::service::coordinators::share::{Confirmation, ShareRuntime};
+use crate::service::inquiry::clients::Direction;
 
 /// Length of a UUID with its hyphens, as in Java.
 const MAX_MEMBER_ID_CHARS: usize = 36;

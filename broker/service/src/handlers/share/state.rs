@@ -13,7 +13,9 @@ use proto::kafka::{ErrorCode, Str};
 
 use crate::handlers::refusals::Refusable;
 use crate::handlers::{Call, Handled};
-use crate::service::coordinators::share::calls::{from_wire_runs, read_local, to_wire_runs, write_local};
+use crate::service::coordinators::share::calls::{
+    from_wire_runs, read_local, to_wire_runs, write_local,
+};
 
 pub(in crate::handlers) fn read(call: Call, request: ReadShareGroupStateRequest) -> Handled {
     let partitions = request.topics.iter().flat_map(|topic| {

@@ -24,7 +24,8 @@ pub async fn join(client: &ZkClient, cluster: &ClusterView) {
 
 async fn update_own_entry(client: &ZkClient, cluster: &ClusterView) -> Result<(), Error> {
     // After a change of `broker.id`, no broker returns with the former id.
-    let former = cluster.replicas.inventory().map_or(cluster.id, |inventory| inventory.owner().get());
+    let former =
+        cluster.replicas.inventory().map_or(cluster.id, |inventory| inventory.owner().get());
     if former != cluster.id && !cluster.joined.is_open() {
         remove(client, former).await?;
     }

@@ -19,11 +19,11 @@ use broker_cluster::controller::channel::deleted_topics;
 use broker_cluster::coordinator::Machine;
 use broker_cluster::coordinator::runtime::Coordinator;
 use broker_cluster::coordinator::storage::{Loader, follow_partition_count};
-use broker_cluster::group::{self, Groups};
 use broker_cluster::group::coordinator::GroupCoordinator;
+use broker_cluster::group::{self, Groups};
 use broker_cluster::txn::connections::ProducerConnections;
-use broker_cluster::txn::{ProducerIds, Transactions};
 use broker_cluster::txn::coordinator::TransactionCoordinator;
+use broker_cluster::txn::{ProducerIds, Transactions};
 use broker_common::extensions::Extension;
 use broker_common::names::{OFFSETS_TOPIC, TopicPartition};
 use broker_storage::metrics::Metrics;
@@ -87,7 +87,8 @@ impl Coordinators {
 /// Gives a broker its group coordinator. Within a tokio runtime. The loader has to be notified of leaderships.
 pub fn attach_groups(coordinators: &Arc<Coordinators>) -> Loader<GroupCoordinator> {
     let config = coordinators.settings.config();
-    let groups = group::driver::start(&config, coordinators.shards.clone(), coordinators.metrics.clone());
+    let groups =
+        group::driver::start(&config, coordinators.shards.clone(), coordinators.metrics.clone());
     let _ = coordinators.groups.set(groups.clone());
     loader(coordinators, groups, config.offsets_load_buffer_size)
 }
@@ -98,8 +99,12 @@ pub fn attach_transactions(coordinators: &Arc<Coordinators>) -> Loader<Transacti
     let (queue, inbox) = mpsc::unbounded_channel();
     let weak = Arc::downgrade(coordinators);
     let markers = Box::new(move |markers| txn_markers::route_markers(&weak, &queue, markers));
-    let transactions =
-        broker_cluster::txn::driver::start(&config, coordinators.shards.clone(), coordinators.metrics.clone(), markers);
+    let transactions = broker_cluster::txn::driver::start(
+        &config,
+        coordinators.shards.clone(),
+        coordinators.metrics.clone(),
+        markers,
+    );
     let _ = coordinators.transactions.set(transactions.clone());
     spawn_task(txn_markers::send(Arc::downgrade(coordinators), inbox));
     let buffer = config.transaction_state_log_load_buffer_size;

@@ -49,7 +49,16 @@ impl Observations {
         clock: Clock,
     ) -> Self {
         let has_authorizer = settings.config().access.is_some();
-        Self { curves: Curves::default(), clients: Clients::default(), cluster, settings, coordinators, shards, clock, has_authorizer }
+        Self {
+            curves: Curves::default(),
+            clients: Clients::default(),
+            cluster,
+            settings,
+            coordinators,
+            shards,
+            clock,
+            has_authorizer,
+        }
     }
 }
 

@@ -77,7 +77,8 @@ async fn describe_damage(
     };
 
     let node = image.nodes.get(&observed.cluster.id);
-    let servers = match node.and_then(|node| node.end_point(&observed.settings.config().inter_broker_listener))
+    let servers = match node
+        .and_then(|node| node.end_point(&observed.settings.config().inter_broker_listener))
     {
         Some(point) => format!("{}:{}", escape::name_or(&point.host, "HOST"), point.port),
         None => "HOST:9092".to_owned(),

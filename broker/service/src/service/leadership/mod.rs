@@ -40,7 +40,8 @@ impl Leadership {
             return true;
         }
 
-        let min_isr = usize::try_from(self.settings.topic_config(topic).min_insync_replicas).unwrap_or(1);
+        let min_isr =
+            usize::try_from(self.settings.topic_config(topic).min_insync_replicas).unwrap_or(1);
         self.lease
             .with(|lease, now| lease.may_lead(BrokerId(self.id), topic, partition, min_isr, now))
     }

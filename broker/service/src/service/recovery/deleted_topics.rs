@@ -277,7 +277,11 @@ pub(super) async fn read_name_state(
 }
 
 /// Creates the znodes of a deleted topic in one step.
-pub(super) async fn recreate(recovery: &Recovery, topic: &str, id: Uuid) -> Result<(), ReturnError> {
+pub(super) async fn recreate(
+    recovery: &Recovery,
+    topic: &str,
+    id: Uuid,
+) -> Result<(), ReturnError> {
     match read_name_state(recovery, topic, id).await? {
         NameState::Free => {}
         NameState::Returned => return Ok(()),
@@ -300,7 +304,11 @@ pub(super) async fn recreate(recovery: &Recovery, topic: &str, id: Uuid) -> Resu
     }
 
     let safe = || SAFE_SETTINGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-    recovery.cluster.zk.create_topic_with(topic, &znode, &note.settings.unwrap_or_else(safe), &below).await?;
+    recovery
+        .cluster
+        .zk
+        .create_topic_with(topic, &znode, &note.settings.unwrap_or_else(safe), &below)
+        .await?;
     warn!("An operator has created the deleted topic {topic} again, to restore its records");
     Ok(())
 }
@@ -328,12 +336,14 @@ pub(super) async fn restore_offsets(
     group: &str,
     offsets: &[FormerOffset],
 ) -> Result<(), ReturnError> {
-    if !matches!(read_name_state(recovery, topic, id).await?, NameState::Free | NameState::Returned) {
+    if !matches!(read_name_state(recovery, topic, id).await?, NameState::Free | NameState::Returned)
+    {
         return Err(ReturnError::NameTaken);
     }
 
     let failure = |code| ReturnError::Offsets(group.to_owned(), code);
-    let groups = recovery.coordinators.groups.get().ok_or_else(|| failure(ErrorCode::NOT_COORDINATOR))?;
+    let groups =
+        recovery.coordinators.groups.get().ok_or_else(|| failure(ErrorCode::NOT_COORDINATOR))?;
     let reply = groups.submit_request(|groups, now, token| {
         groups.restore_offsets(now, token, group, topic, successor_id(id), offsets);
     });

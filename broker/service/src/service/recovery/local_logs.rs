@@ -92,7 +92,12 @@ impl LocalLogs for BrokerLogs {
 
     fn ends_with_container(&self) -> bool {
         let Some(listed) = env_var(CONTAINER_DIRS_VARIABLE) else { return false };
-        self.recovery.settings.config().log_dirs.iter().all(|dir| listed.split(',').any(|one| one == dir))
+        self.recovery
+            .settings
+            .config()
+            .log_dirs
+            .iter()
+            .all(|dir| listed.split(',').any(|one| one == dir))
     }
 
     fn image(&self) -> Arc<ClusterImage> {

@@ -79,7 +79,9 @@ async fn build_report(recovery: &Recovery) -> Result<BrokerReport, RecoveryError
     let mut assigned = Vec::new();
     let mut leaderless = Vec::new();
     for topic in image.topics.values() {
-        for state in topic.partitions.values().filter(|one| one.replicas.contains(&recovery.cluster.id)) {
+        for state in
+            topic.partitions.values().filter(|one| one.replicas.contains(&recovery.cluster.id))
+        {
             let partition = image.key_of(&topic.name, state.index);
             if state.leader < 0 {
                 leaderless.push(partition.clone());
@@ -119,7 +121,8 @@ async fn describe_logs(
 ) -> Result<Vec<ReplicaLog>, FolderError> {
     // A log that becomes ready after this is found in its shard.
     let recovering = recovery.replicas.shards().recovery().partitions();
-    let has_failed_dir = recovery.replicas.log_dirs().await.iter().any(|(_, has_failed)| *has_failed);
+    let has_failed_dir =
+        recovery.replicas.log_dirs().await.iter().any(|(_, has_failed)| *has_failed);
 
     let items = assigned.iter().map(|one| (one.partition.clone(), ())).collect();
     let extents = recovery.replicas.shards().run_on_each(items, |partition, ()| {
@@ -246,8 +249,14 @@ impl Execution<'_> {
             }
             Order::Remove { name, path } => self.remove(name.to_partition(), path).await?,
             Order::RestoreOffsets { topic, id, group, offsets } => {
-                deleted_topics::restore_offsets(self.recovery, topic, parse_id(id)?, group, offsets)
-                    .await?;
+                deleted_topics::restore_offsets(
+                    self.recovery,
+                    topic,
+                    parse_id(id)?,
+                    group,
+                    offsets,
+                )
+                .await?;
             }
             Order::Recreate { topic, id } => {
                 deleted_topics::recreate(self.recovery, topic, parse_id(id)?).await?
@@ -259,7 +268,8 @@ impl Execution<'_> {
             }
             Order::EndTransactions { name, id, outcomes } => {
                 let partition = self.await_recreated(name.to_partition(), parse_id(id)?).await?;
-                deleted_topics::end_transactions(self.recovery, partition, outcomes.clone()).await?;
+                deleted_topics::end_transactions(self.recovery, partition, outcomes.clone())
+                    .await?;
             }
             Order::RemoveDeleted { topic, id } => {
                 self.recovery.replicas.remove_deleted_topic(topic, parse_id(id)?).await?
@@ -276,7 +286,8 @@ impl Execution<'_> {
     ) -> Result<TopicPartition, RecoveryError> {
         let is_known =
             |image: &ClusterImage| image.partition(&partition.topic, partition.partition).is_some();
-        let waited = tokio::time::timeout(TOPIC_ID_WAIT, self.recovery.cluster.metadata.wait_for(is_known));
+        let waited =
+            tokio::time::timeout(TOPIC_ID_WAIT, self.recovery.cluster.metadata.wait_for(is_known));
         waited.await.map_err(|_| RecoveryError::UnknownPartition)?;
 
         if deleted_topics::read_name_state(self.recovery, &partition.topic, id).await?
@@ -342,7 +353,8 @@ impl Execution<'_> {
             image.topic_id(&partition.topic) == topic_id
                 && image.partition(&partition.topic, partition.partition).is_some()
         };
-        let waited = tokio::time::timeout(TOPIC_ID_WAIT, self.recovery.cluster.metadata.wait_for(has_id));
+        let waited =
+            tokio::time::timeout(TOPIC_ID_WAIT, self.recovery.cluster.metadata.wait_for(has_id));
         waited.await.map_err(|_| RecoveryError::OtherTopicId)?;
 
         self.check_assigned(&partition)?;
@@ -384,7 +396,8 @@ impl Execution<'_> {
     async fn remove(&self, partition: TopicPartition, path: &str) -> Result<(), RecoveryError> {
         let replicas = &self.recovery.replicas;
         let mut is_removed = replicas.remove_set_aside(&partition, path).await?;
-        if !is_removed && !filter_unassigned(self.recovery, vec![partition.clone()]).await?.is_empty()
+        if !is_removed
+            && !filter_unassigned(self.recovery, vec![partition.clone()]).await?.is_empty()
         {
             is_removed = replicas.remove_unassigned(&partition, path).await?;
         }

@@ -55,7 +55,17 @@ impl Roles {
         recovery: Arc<Recovery>,
         metrics: Arc<Metrics>,
     ) -> Self {
-        Self { changed: Arc::default(), applying_missed_deletions: tokio::sync::Mutex::default(), cluster, settings, replicas, lease, coordinators, recovery, metrics }
+        Self {
+            changed: Arc::default(),
+            applying_missed_deletions: tokio::sync::Mutex::default(),
+            cluster,
+            settings,
+            replicas,
+            lease,
+            coordinators,
+            recovery,
+            metrics,
+        }
     }
 
     pub(crate) async fn apply_leader_and_isr(
@@ -63,15 +73,18 @@ impl Roles {
         request: &LeaderAndIsrRequest,
     ) -> LeaderAndIsrResponse {
         let lease = &self.lease;
-        let wait_ms =
-            lease.with(|lease, now| lease.before_leader_and_isr(BrokerId(self.cluster.id), request, now));
+        let wait_ms = lease.with(|lease, now| {
+            lease.before_leader_and_isr(BrokerId(self.cluster.id), request, now)
+        });
         if wait_ms > 0 {
             tokio::time::sleep(Duration::from_millis(wait_ms)).await;
         }
 
         let topics = self.settings.read_settings_for_roles(request).await;
-        let response =
-            self.replicas.apply_leader_and_isr(request, &|topic| self.settings.log_config(topic)).await;
+        let response = self
+            .replicas
+            .apply_leader_and_isr(request, &|topic| self.settings.log_config(topic))
+            .await;
 
         // a change of settings during the request has passed these logs by
         topics.iter().for_each(|topic| self.settings.stored.mark_outdated(topic));
@@ -152,9 +165,7 @@ impl Roles {
                 Some(image.partition(&tp.topic, tp.partition)?.partition_epoch)
             });
         });
-        for event in
-            change_events(self.cluster.id, &before, &image, &names)
-        {
+        for event in change_events(self.cluster.id, &before, &image, &names) {
             proto_status::history::record(event);
         }
         let live = self.cluster.metadata.load().nodes.keys().copied().map(BrokerId).collect();

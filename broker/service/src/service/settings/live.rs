@@ -34,7 +34,12 @@ pub struct LiveSettings {
 }
 
 impl LiveSettings {
-    pub(crate) fn new(id: i32, config: KafkaConfig, zk: Arc<ZkAccess>, replicas: Arc<ReplicaManager>) -> Self {
+    pub(crate) fn new(
+        id: i32,
+        config: KafkaConfig,
+        zk: Arc<ZkAccess>,
+        replicas: Arc<ReplicaManager>,
+    ) -> Self {
         set_replication_quotas(replicas.shards(), &config);
         replicas.shards().set_disk_limit(DiskLimit::from_config(&config));
         Self {

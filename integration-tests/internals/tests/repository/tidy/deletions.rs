@@ -54,7 +54,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "scripts/deploy/planner/src/machine/notifier.rs",
     "scripts/deploy/machine/notifier.sh",
     "broker/server/src/membership/session_file.rs",
-    "broker/service/src/service/local_logs.rs",
+    "broker/service/src/service/recovery/local_logs.rs",
     "broker/storage/src/log/files/checkpoint.rs",
     "broker/storage/src/log/files/markers.rs",
     "broker/storage/src/log/partition_log/adopted.rs",

@@ -1,9 +1,9 @@
-//! The order in which the modules of a crate, and the floors of the storage, may use each other.
+//! The order in which the modules of a crate, the floors of the storage and the rooms of the service may use each other.
 
 use super::{none, sources};
 
-/// The modules of zk-server, lowest first: each uses those before it only. The drivers use each other.
-const ZK_SERVER_LAYERS: [&[&str]; 16] = [
+/// The modules of zk-server, lowest first: each uses those before it only.
+const ZK_SERVER_LAYERS: [&[&str]; 21] = [
     &["ids", "loggers"],
     &["mutants"],
     &["image"],
@@ -19,7 +19,12 @@ const ZK_SERVER_LAYERS: [&[&str]; 16] = [
     &["election"],
     &["zab"],
     &["peer"],
-    &["threads", "net", "admin"],
+    &["clock"],
+    &["net"],
+    &["threads"],
+    &["admin"],
+    &["clients"],
+    &["start"],
 ];
 
 /// The modules that the broker and its tools share, lowest first: each uses those before it only.
@@ -130,13 +135,26 @@ const FLOORS: [(&str, &[&str]); 2] = [
     ),
 ];
 
-/// Returns each file of the storage by its path below `src`, without comments and tests.
-fn storage_code() -> Vec<(String, String)> {
-    let shipped = sources(STORAGE).into_iter().filter(|(path, _)| !path.contains("tests"));
+/// The rooms of the broker's service, lowest first. The whole `Broker` is last, so no room can use it.
+const ROOMS: [&str; 9] = [
+    "settings",
+    "access",
+    "cluster",
+    "leadership",
+    "coordinators",
+    "recovery",
+    "inquiry",
+    "roles",
+    "broker",
+];
+
+/// Returns each file of a crate by its path below `src`, without comments and tests.
+fn shipped_code(src: &str) -> Vec<(String, String)> {
+    let shipped = sources(src).into_iter().filter(|(path, _)| !path.contains("tests"));
     let strip = |(path, text): (String, String)| {
         let lines = text.lines().take_while(|line| *line != "mod tests {");
         let code: Vec<&str> = lines.filter(|line| !line.trim_start().starts_with("//")).collect();
-        (path[STORAGE.len() + 1..].to_owned(), code.join("\n"))
+        (path[src.len() + 1..].to_owned(), code.join("\n"))
     };
     shipped.map(strip).collect()
 }
@@ -225,8 +243,13 @@ fn against_floors(files: &[(String, String)], top: &str, floors: &[&str]) -> Vec
 
 #[test]
 fn floors_of_the_storage_use_only_those_below_them() {
-    let files = storage_code();
+    let files = shipped_code(STORAGE);
     none(FLOORS.iter().flat_map(|(top, floors)| against_floors(&files, top, floors)).collect());
+}
+
+#[test]
+fn rooms_of_the_service_use_only_those_below_them() {
+    none(against_floors(&shipped_code("broker/service/src"), "service", &ROOMS));
 }
 
 #[test]
@@ -260,7 +283,7 @@ fn only_the_folder_of_the_log_has_its_methods_and_fields() {
     };
 
     let mut complaints = Vec::new();
-    for (file, code) in storage_code() {
+    for (file, code) in shipped_code(STORAGE) {
         let definition = code.lines().skip_while(|line| *line != "pub struct Log {");
         let fields = definition.take_while(|line| *line != "}");
         let mut lines: Vec<&str> = fields.filter(|line| line.starts_with("    pub")).collect();
@@ -279,7 +302,8 @@ fn one_file_of_the_storage_changes_the_disk() {
         sync_data( folders::sync files::replace";
 
     let mut complaints = Vec::new();
-    for (file, code) in storage_code().iter().filter(|(file, _)| file != "log/files/ops.rs") {
+    for (file, code) in shipped_code(STORAGE).iter().filter(|(file, _)| file != "log/files/ops.rs")
+    {
         let found = CALLS.split(' ').filter(|call| code.contains(call));
         complaints.extend(found.map(|call| format!("{file}: {call}")));
     }

@@ -10,8 +10,8 @@ use proto_status::check::{Problem, Report};
 use zk_service::config::{self, Config, JvmFlags};
 use zk_service::net::peer_tls::PeerTls;
 use zk_service::net::secure::Secure;
+use zk_service::start;
 use zk_service::store::{RealDisk, logs_alone};
-use zk_service::threads::start;
 
 use crate::{INVALID, UNEXPECTED, USAGE, log_config, open_ports, print_error};
 

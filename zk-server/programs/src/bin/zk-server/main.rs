@@ -28,10 +28,10 @@ use proto_runtime::process::threads;
 use proto_security::kerberos;
 use zk_service::config::{self, Config, ConfigError, JvmFlags};
 use zk_service::loggers::{self, AUDIT};
+use zk_service::net::deferred_flush;
 use zk_service::net::environment;
 use zk_service::net::secure;
-use zk_service::threads::deferred_flush;
-use zk_service::threads::start::{self, Origin, StartError};
+use zk_service::start::{self, Origin, StartError};
 use zk_tools::control::{self, MAIN_CLASS};
 
 use arguments::{Action, USAGE};

@@ -6,19 +6,19 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use crate::admin::AdminState;
 use crate::core::io::Mode;
-use crate::net::Net;
 
 /// The answer to a word. `arguments` are the bytes after it.
 pub async fn answer(
     word: &'static str,
     arguments: &[u8],
     peer: SocketAddr,
-    net: &Arc<Net>,
+    admin: &Arc<AdminState>,
 ) -> String {
-    if !net.config.four_letter.allows(word) {
-        net.core.with_server(|server| server.stats.packets_received += 1);
-        let (line, is_new) = net.refused_words.add(word, &net.config.four_letter.enabled);
+    if !admin.config.four_letter.allows(word) {
+        admin.core.with_server(|server| server.stats.packets_received += 1);
+        let (line, is_new) = admin.refused_words.add(word, &admin.config.four_letter.enabled);
         let refusal = format!("{word} is not executed because it is not in the whitelist.\n");
         if is_new {
             tracing::warn!(
@@ -30,9 +30,9 @@ pub async fn answer(
     }
 
     tracing::info!("Processing {word} command from /{peer}");
-    net.core.with_server(|server| server.stats.packets_received += 1);
-    let text = run(word, arguments, peer, net);
-    net.core.with_server(|server| server.stats.packets_sent += 1);
+    admin.core.with_server(|server| server.stats.packets_received += 1);
+    let text = run(word, arguments, peer, admin);
+    admin.core.with_server(|server| server.stats.packets_sent += 1);
     text
 }
 
@@ -57,63 +57,63 @@ impl RefusedWords {
 }
 
 /// Formats the answer to `srvr`.
-pub fn overview(net: &Net) -> String {
-    text::srvr(net)
+pub fn overview(admin: &AdminState) -> String {
+    text::srvr(admin)
 }
 
 /// Java's answer between two roles in an ensemble, and on a leader that serves no clients.
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
-fn run(word: &str, arguments: &[u8], peer: SocketAddr, net: &Net) -> String {
-    let serves = |mode: &Mode| *mode != Mode::Leading || net.config.ensemble.leader_serves;
-    let mode = net.core.with_server(|server| server.mode()).filter(serves);
+fn run(word: &str, arguments: &[u8], peer: SocketAddr, admin: &AdminState) -> String {
+    let serves = |mode: &Mode| *mode != Mode::Leading || admin.config.ensemble.leader_serves;
+    let mode = admin.core.with_server(|server| server.mode()).filter(serves);
     if mode.is_none() && !["envi", "gtmk", "isro", "ruok", "stmk"].contains(&word) {
         return NOT_SERVING.to_owned();
     }
 
     match word {
-        "conf" => text::conf(net),
-        "cons" => text::cons(net, peer),
+        "conf" => text::conf(admin),
+        "cons" => text::cons(admin, peer),
         "crst" => {
-            net.core.with_server(crate::core::Server::reset_connection_stats);
+            admin.core.with_server(crate::core::Server::reset_connection_stats);
             "Connection stats reset.\n".to_owned()
         }
-        "dirs" => text::dirs(net),
-        "dump" => text::dump(net),
+        "dirs" => text::dirs(admin),
+        "dump" => text::dump(admin),
         "envi" => text::envi(),
-        "gtmk" => net.trace_mask.load(Ordering::Acquire).to_string(),
-        "hash" => text::hash(net),
+        "gtmk" => admin.trace_mask.load(Ordering::Acquire).to_string(),
+        "hash" => text::hash(admin),
         "isro" => match mode {
             None => "null".to_owned(),
             Some(Mode::ReadOnly) => "ro".to_owned(),
             Some(_) => "rw".to_owned(),
         },
-        "mntr" => text::mntr(net),
+        "mntr" => text::mntr(admin),
         "ruok" => "imok".to_owned(),
         "srst" => {
-            super::monitor::reset(net);
+            super::monitor::reset(admin);
             // Unlike the AdminServer's command, in Java too.
-            net.core.with_peer(crate::peer::Peer::reset_proposal_sizes);
+            admin.core.with_peer(crate::peer::Peer::reset_proposal_sizes);
             "Server stats reset.\n".to_owned()
         }
-        "srvr" => text::srvr(net),
-        "stat" => text::stat(net, peer),
-        "stmk" => set_trace_mask(arguments, net),
-        "wchc" => text::watches_by_session(net),
-        "wchp" => text::watches_by_path(net),
-        "wchs" => text::watches_summary(net),
+        "srvr" => text::srvr(admin),
+        "stat" => text::stat(admin, peer),
+        "stmk" => set_trace_mask(arguments, admin),
+        "wchc" => text::watches_by_session(admin),
+        "wchp" => text::watches_by_path(admin),
+        "wchs" => text::watches_summary(admin),
         // `sniff` knows no other word.
         _ => String::new(),
     }
 }
 
 /// The mask is kept and shown; there is no trace log for it to select from, as in Java by default.
-fn set_trace_mask(arguments: &[u8], net: &Net) -> String {
+fn set_trace_mask(arguments: &[u8], admin: &AdminState) -> String {
     let Some(Ok(mask)) = arguments.get(..8).map(<[u8; 8]>::try_from) else {
         return String::new();
     };
     let mask = i64::from_be_bytes(mask);
-    net.trace_mask.store(mask, Ordering::Release);
+    admin.trace_mask.store(mask, Ordering::Release);
     mask.to_string()
 }
 

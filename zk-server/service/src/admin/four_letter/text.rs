@@ -6,13 +6,14 @@ use std::net::SocketAddr;
 use proto::escape;
 use proto_runtime::format::local_time::LocalTime;
 
+use crate::admin::AdminState;
 use crate::admin::monitor::{self, Member, Value};
 use crate::config::{QuorumConfig, Role};
 use crate::core::Server;
 use crate::core::inspect::ConnInfo;
 use crate::core::io::Mode;
 use crate::ids::{ServerId, SessionId};
-use crate::net::{Net, environment};
+use crate::net::environment;
 
 /// Writing into a String cannot fail.
 macro_rules! put {
@@ -21,9 +22,9 @@ macro_rules! put {
     };
 }
 
-pub(super) fn conf(net: &Net) -> String {
-    let conf = monitor::Conf::collect(net);
-    let (data, log) = monitor::dir_sizes(net);
+pub(super) fn conf(admin: &AdminState) -> String {
+    let conf = monitor::Conf::collect(admin);
+    let (data, log) = monitor::dir_sizes(admin);
     let mut out = format!(
         "clientPort={}\nsecureClientPort={}\ndataDir={}\ndataDirSize={data}\ndataLogDir={}\n\
          dataLogSize={log}\ntickTime={}\nmaxClientCnxns={}\nminSessionTimeout={}\n\
@@ -40,12 +41,12 @@ pub(super) fn conf(net: &Net) -> String {
         conf.server_id
     );
 
-    let status = net.core.with_peer(|peer| peer.status());
+    let status = admin.core.with_peer(|peer| peer.status());
     if let Some(status) = status {
         let quorum = status.active.config();
-        write_membership(quorum, status.id, net, &mut out);
+        write_membership(quorum, status.id, admin, &mut out);
         // Java ends it without a line end, and knows nothing of the others when it serves only reads.
-        if Member::collect(net).is_some() {
+        if Member::collect(admin).is_some() {
             let members = quorum.to_string();
             put!(out, "membership: \n{}", escape::line_except(&members, &['\n']));
         }
@@ -54,7 +55,7 @@ pub(super) fn conf(net: &Net) -> String {
 }
 
 /// Adds a member's own lines to the answer to `conf`.
-fn write_membership(quorum: &QuorumConfig, id: ServerId, net: &Net, out: &mut String) {
+fn write_membership(quorum: &QuorumConfig, id: ServerId, admin: &AdminState, out: &mut String) {
     let own = quorum.server(id.0);
     let ports = |port: fn(&(String, u16, u16)) -> u16| {
         let all = own.map_or(&[][..], |server| &server.addresses);
@@ -64,17 +65,17 @@ fn write_membership(quorum: &QuorumConfig, id: ServerId, net: &Net, out: &mut St
     put!(
         out,
         "initLimit={}\nsyncLimit={}\nelectionAlg=3\nelectionPort={}\nquorumPort={}\npeerType={}\n",
-        net.config.ensemble.init_limit,
-        net.config.ensemble.sync_limit,
+        admin.config.ensemble.init_limit,
+        admin.config.ensemble.sync_limit,
         ports(|a| a.2),
         ports(|a| a.1),
         u8::from(own.is_some_and(|server| server.role == Role::Observer))
     );
 }
 
-pub(super) fn cons(net: &Net, asker: SocketAddr) -> String {
+pub(super) fn cons(admin: &AdminState, asker: SocketAddr) -> String {
     let mut out = String::new();
-    net.core.with_server(|server| {
+    admin.core.with_server(|server| {
         for conn in server.connections() {
             write_connection(&conn, asker, false, &mut out);
         }
@@ -126,15 +127,15 @@ fn write_connection(conn: &ConnInfo<'_>, asker: SocketAddr, brief: bool, out: &m
     out.push_str(")\n");
 }
 
-pub(super) fn dirs(net: &Net) -> String {
-    let (data, log) = monitor::dir_sizes(net);
+pub(super) fn dirs(admin: &AdminState) -> String {
+    let (data, log) = monitor::dir_sizes(admin);
     format!("datadir_size: {data}\nlogdir_size: {log}\n")
 }
 
-pub(super) fn dump(net: &Net) -> String {
-    let now = net.core.now();
+pub(super) fn dump(admin: &AdminState) -> String {
+    let now = admin.core.now();
     let mut out = "SessionTracker dump:\n".to_owned();
-    net.core.with_server(|server| {
+    admin.core.with_server(|server| {
         write_sessions(server, now, &mut out);
         let ephemerals = server.ephemerals();
         put!(out, "ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", ephemerals.len());
@@ -144,7 +145,7 @@ pub(super) fn dump(net: &Net) -> String {
                 put!(out, "\t{}\n", escape::line(&path));
             }
         }
-        write_connection_expiry(server, now, net, &mut out);
+        write_connection_expiry(server, now, admin, &mut out);
     });
     out
 }
@@ -206,12 +207,17 @@ fn write_expiry_line(count: usize, at_ms: u64, now: crate::ids::Now, out: &mut S
 }
 
 /// Connections by the moment at which they would be closed if nothing more came from them.
-fn write_connection_expiry(server: &Server, now: crate::ids::Now, net: &Net, out: &mut String) {
+fn write_connection_expiry(
+    server: &Server,
+    now: crate::ids::Now,
+    admin: &AdminState,
+    out: &mut String,
+) {
     let mut sets: std::collections::BTreeMap<u64, Vec<String>> = std::collections::BTreeMap::new();
     let interval = 10_000;
     for conn in server.connections() {
         let timeout = match conn.session {
-            SessionId::NONE => net.limits.sessionless_timeout_ms,
+            SessionId::NONE => admin.config.limits.sessionless_timeout_ms,
             _ => u64::try_from(conn.timeout_ms).unwrap_or(0),
         };
         let active_ms = conn.stats.last_response_us.max(server.started_us()) / 1000;
@@ -238,17 +244,17 @@ pub(super) fn envi() -> String {
     out
 }
 
-pub(super) fn hash(net: &Net) -> String {
+pub(super) fn hash(admin: &AdminState) -> String {
     let mut out = String::new();
-    for (zxid, digest) in monitor::digest_log(net) {
+    for (zxid, digest) in monitor::digest_log(admin) {
         put!(out, "{zxid:x}: {digest}\n");
     }
     out
 }
 
-pub(super) fn mntr(net: &Net) -> String {
+pub(super) fn mntr(admin: &AdminState) -> String {
     let mut out = String::new();
-    for (name, value) in monitor::mntr_values(net) {
+    for (name, value) in monitor::mntr_values(admin) {
         // The name of a namespace is that of a znode.
         let name = escape::line(&name);
         match value {
@@ -266,12 +272,12 @@ pub(super) fn mntr(net: &Net) -> String {
     out
 }
 
-pub(super) fn srvr(net: &Net) -> String {
-    format!("{}{}", version(net), server_stats(net))
+pub(super) fn srvr(admin: &AdminState) -> String {
+    format!("{}{}", version(admin), server_stats(admin))
 }
 
-fn version(net: &Net) -> String {
-    let read_only = net.core.with_server(|server| server.mode() == Mode::ReadOnly);
+fn version(admin: &AdminState) -> String {
+    let read_only = admin.core.with_server(|server| server.mode() == Mode::ReadOnly);
     let read_only = match read_only {
         Some(true) => "READ-ONLY mode; serving only read-only clients\n",
         _ => "",
@@ -280,20 +286,20 @@ fn version(net: &Net) -> String {
     format!("Zookeeper version: {version}\n{read_only}")
 }
 
-pub(super) fn stat(net: &Net, asker: SocketAddr) -> String {
-    let mut out = format!("{}Clients:\n", version(net));
-    net.core.with_server(|server| {
+pub(super) fn stat(admin: &AdminState, asker: SocketAddr) -> String {
+    let mut out = format!("{}Clients:\n", version(admin));
+    admin.core.with_server(|server| {
         for conn in server.connections() {
             write_connection(&conn, asker, true, &mut out);
         }
     });
     out.push('\n');
-    out.push_str(&server_stats(net));
+    out.push_str(&server_stats(admin));
     out
 }
 
-fn server_stats(net: &Net) -> String {
-    let stats = monitor::ServerStats::collect(net);
+fn server_stats(admin: &AdminState) -> String {
+    let stats = monitor::ServerStats::collect(admin);
     let mut out = format!(
         "Latency min/avg/max: {}/{}/{}\nReceived: {}\nSent: {}\nConnections: {}\nOutstanding: {}\n\
          Zxid: 0x{:x}\nMode: {}\nNode count: {}\n",
@@ -318,9 +324,9 @@ fn server_stats(net: &Net) -> String {
     out
 }
 
-pub(super) fn watches_by_session(net: &Net) -> String {
+pub(super) fn watches_by_session(admin: &AdminState) -> String {
     let mut out = String::new();
-    let watches = net.core.with_server(|server| server.watches_by_session());
+    let watches = admin.core.with_server(|server| server.watches_by_session());
     for (session, paths) in watches.unwrap_or_default() {
         put!(out, "0x{session:x}\n");
         for path in paths {
@@ -331,9 +337,9 @@ pub(super) fn watches_by_session(net: &Net) -> String {
     out
 }
 
-pub(super) fn watches_by_path(net: &Net) -> String {
+pub(super) fn watches_by_path(admin: &AdminState) -> String {
     let mut out = String::new();
-    let watches = net.core.with_server(|server| server.watches_by_path());
+    let watches = admin.core.with_server(|server| server.watches_by_path());
     for (path, sessions) in watches.unwrap_or_default() {
         put!(out, "{}\n", escape::line(&path));
         for session in sessions {
@@ -344,8 +350,8 @@ pub(super) fn watches_by_path(net: &Net) -> String {
     out
 }
 
-pub(super) fn watches_summary(net: &Net) -> String {
-    let summary = net.core.with_server(|server| server.watches_summary());
+pub(super) fn watches_summary(admin: &AdminState) -> String {
+    let summary = admin.core.with_server(|server| server.watches_summary());
     let summary = summary.unwrap_or_default();
     format!(
         "{} connections watching {} paths\nTotal watches:{}\n",

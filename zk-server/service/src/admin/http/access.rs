@@ -13,8 +13,9 @@ use proto_security::tls::{ClientAuth, Summary};
 use proto_status::http::Request;
 use proto_status::http::host::{host_without_port, is_own_name};
 
+use crate::admin::AdminState;
 use crate::auth::{Identity, Proof, acl};
-use crate::net::{ClientPortBound, Net, environment};
+use crate::net::{ClientPortBound, environment};
 use crate::tree::acls::AclList;
 
 /// The AdminServer's own end of a connection.
@@ -56,20 +57,24 @@ const PROTECTED_ZNODES: Refused = Refused {
           the ACL of / names",
 };
 
-pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result<(), Refused> {
+pub(super) fn check(
+    request: &Request,
+    admin: &AdminState,
+    endpoint: &Endpoint,
+) -> Result<(), Refused> {
     let Some(header) = &request.authorization else {
         return Err(MISSING);
     };
 
     let (scheme, auth) = split_auth_header(header).ok_or(NOT_AUTHENTICATED)?;
-    let address = client_address(request, net);
-    let has_own_host = has_own_host(request, net, &endpoint.certificates);
-    let has_page_host = request.is_for_localhost() || net.config.admin.status == Audience::All;
+    let address = client_address(request, admin);
+    let has_own_host = has_own_host(request, admin, &endpoint.certificates);
+    let has_page_host = request.is_for_localhost() || admin.config.admin.status == Audience::All;
     let is_local = request.is_for_localhost()
         && !request.is_forwarded
         && request.peer.ip().to_canonical().is_loopback();
 
-    let checked = net.core.with_server(|server| {
+    let checked = admin.core.with_server(|server| {
         let providers = &server.settings().providers;
         // The `ensemble` scheme proves no identity.
         let proof = match &request.subject {
@@ -106,7 +111,7 @@ pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result
 
         // A proxy hides the client, unless the operator trusts it and has named the address that it reports.
         let is_reported =
-            is_named && net.config.access.forwarded_for && request.forwarded_for.is_some();
+            is_named && admin.config.access.forwarded_for && request.forwarded_for.is_some();
         let peer = (!request.is_forwarded || is_reported).then(|| request.peer.ip());
         let reaches = |port: &ClientPortBound| {
             port.address().is_some_and(|bound| can_reach(bound.ip(), peer, endpoint.address))
@@ -118,7 +123,7 @@ pub(super) fn check(request: &Request, net: &Net, endpoint: &Endpoint) -> Result
             (_, false) if !has_page_host => Err(NOT_LOCALHOST),
             _ if !has_own_host => Err(FOREIGN_HOST),
             ("x509", true) => Ok(()),
-            _ if !meets_client_port(request, scheme, net, reaches) => Err(NO_LOGIN),
+            _ if !meets_client_port(request, scheme, admin, reaches) => Err(NO_LOGIN),
             // Scripts on this machine take and restore snapshots as they do with Apache's server.
             _ if is_local => Ok(()),
             (_, false) if !tree.acls().uses().all(is_open) => Err(PROTECTED_ZNODES),
@@ -136,12 +141,12 @@ fn is_named(list: &AclList, ids: &[Identity]) -> bool {
 }
 
 /// Whether the request cannot be one of another site. A browser always sends `Host`.
-fn has_own_host(request: &Request, net: &Net, certificates: &[Summary]) -> bool {
+fn has_own_host(request: &Request, admin: &AdminState, certificates: &[Summary]) -> bool {
     let Some(host) = &request.host else {
         return true;
     };
 
-    let config = &net.config;
+    let config = &admin.config;
     let member = config.server_id.and_then(|id| config.members.quorum.server(id));
     let addresses = member.into_iter().flat_map(|server| &server.addresses);
     let mut own: Vec<String> = addresses.map(|(host, ..)| host.clone()).collect();
@@ -160,16 +165,16 @@ fn has_own_host(request: &Request, net: &Net, certificates: &[Summary]) -> bool 
 fn meets_client_port(
     request: &Request,
     scheme: &str,
-    net: &Net,
+    admin: &AdminState,
     reaches: impl Fn(&ClientPortBound) -> bool,
 ) -> bool {
-    let config = &net.config;
-    let access = &net.config.access;
+    let config = &admin.config;
+    let access = &admin.config.access;
     let has_certificate = request.subject.is_some();
     let is_proved = |required: &String| required == "ip" || required == "x509" && scheme == "x509";
-    let has_secure_port = reaches(&net.secure_bound)
+    let has_secure_port = reaches(&admin.ports.secure_bound)
         && (has_certificate || config.tls.settings.client_auth != ClientAuth::Need);
-    (reaches(&net.bound) || has_secure_port)
+    (reaches(&admin.ports.bound) || has_secure_port)
         && (!access.enforced || access.schemes.iter().any(is_proved))
 }
 
@@ -191,8 +196,8 @@ fn split_auth_header(header: &str) -> Option<(&str, Option<&[u8]>)> {
 
 /// Address of the client, for the scheme `ip`. Behind a proxy only what that one has added, the last address, is no
 /// claim of the client.
-fn client_address(request: &Request, net: &Net) -> String {
-    let behind_proxy = net.config.access.forwarded_for.then_some(&request.forwarded_for);
+fn client_address(request: &Request, admin: &AdminState) -> String {
+    let behind_proxy = admin.config.access.forwarded_for.then_some(&request.forwarded_for);
     let last = behind_proxy.and_then(|header| {
         let mut addresses = header.as_ref()?.rsplit(',').map(str::trim);
         addresses.find(|address| !address.is_empty())

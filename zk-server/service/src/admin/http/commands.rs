@@ -6,13 +6,14 @@ use proto_status::http::Request;
 use serde_json::{Map, Value, json};
 
 use super::member;
+use crate::admin::AdminState;
 use crate::admin::monitor::{self, Value as Figure};
 use crate::config::shown;
 use crate::core::Server;
 use crate::core::inspect::ConnInfo;
 use crate::core::io::Mode;
 use crate::ids::SessionId;
-use crate::net::{Net, environment};
+use crate::net::environment;
 use crate::peer::Peer;
 
 pub(super) type Body = Map<String, Value>;
@@ -25,7 +26,7 @@ pub(super) struct Command {
 
 #[derive(Clone, Copy)]
 pub(super) enum Run {
-    Get(fn(&Request, &Net) -> Body),
+    Get(fn(&Request, &AdminState) -> Body),
     /// GET, for administrators of the root
     Snapshot,
     /// POST, for administrators of the root
@@ -43,7 +44,7 @@ impl Run {
 const fn command(
     name: &'static str,
     also: &'static [&'static str],
-    run: fn(&Request, &Net) -> Body,
+    run: fn(&Request, &AdminState) -> Body,
 ) -> Command {
     Command { name, also, run: Run::Get(run) }
 }
@@ -51,55 +52,57 @@ const fn command(
 /// In the order of their names, as Java's page lists them.
 pub(super) const ALL: &[Command] = &[
     command("configuration", &["conf", "config"], configuration),
-    command("connection_stat_reset", &["crst"], |_, net| {
-        net.core.with_server(Server::reset_connection_stats);
+    command("connection_stat_reset", &["crst"], |_, admin| {
+        admin.core.with_server(Server::reset_connection_stats);
         Body::new()
     }),
-    command("connections", &["cons"], |_, net| connections(net, false)),
+    command("connections", &["cons"], |_, admin| connections(admin, false)),
     command("dirs", &[], dirs),
     command("dump", &[], dump),
     command("environment", &["env", "envi"], environment),
-    command("get_trace_mask", &["gtmk"], |_, net| single_field_body("tracemask", trace_mask(net))),
+    command("get_trace_mask", &["gtmk"], |_, admin| {
+        single_field_body("tracemask", trace_mask(admin))
+    }),
     command("hash", &[], hash),
-    command("initial_configuration", &["icfg"], |_, net| {
+    command("initial_configuration", &["icfg"], |_, admin| {
         // Java's members of an ensemble keep none.
-        let alone = net.core.ensemble().is_none();
-        let text = alone.then(|| shown::file_text(&net.initial_config));
+        let alone = admin.core.ensemble().is_none();
+        let text = alone.then(|| shown::file_text(&admin.initial_config));
         single_field_body("initial_configuration", json!(text))
     }),
-    command("is_read_only", &["isro"], |_, net| {
-        let mode = net.core.with_server(|server| server.mode());
+    command("is_read_only", &["isro"], |_, admin| {
+        let mode = admin.core.with_server(|server| server.mode());
         single_field_body("read_only", json!(mode == Some(Mode::ReadOnly)))
     }),
     command("last_snapshot", &["lsnp"], last_snapshot),
-    command("leader", &["lead"], |_, net| member::leader(net)),
+    command("leader", &["lead"], |_, admin| member::leader(admin)),
     command("monitor", &["mntr"], monitor),
-    command("observer_connection_stat_reset", &["orst"], |_, net| {
-        net.core.with_peer(Peer::reset_observers);
+    command("observer_connection_stat_reset", &["orst"], |_, admin| {
+        admin.core.with_peer(Peer::reset_observers);
         Body::new()
     }),
-    command("observers", &["obsr"], |_, net| member::observers(net)),
+    command("observers", &["obsr"], |_, admin| member::observers(admin)),
     Command { name: "restore", also: &["rest"], run: Run::Restore },
     command("ruok", &[], |_, _| Body::new()),
-    command("server_stats", &["srvr"], |_, net| server_stats(net)),
+    command("server_stats", &["srvr"], |_, admin| server_stats(admin)),
     command("set_trace_mask", &["stmk"], set_trace_mask),
     Command { name: "shed_connections", also: &["shed"], run: Run::ShedConnections },
     Command { name: "snapshot", also: &["snap"], run: Run::Snapshot },
-    command("stat_reset", &["srst"], |_, net| {
-        monitor::reset(net);
+    command("stat_reset", &["srst"], |_, admin| {
+        monitor::reset(admin);
         Body::new()
     }),
-    command("stats", &["stat"], |_, net| {
-        let mut body = server_stats(net);
-        body.extend(connections(net, true));
+    command("stats", &["stat"], |_, admin| {
+        let mut body = server_stats(admin);
+        body.extend(connections(admin, true));
         body
     }),
     command("system_properties", &["sysp"], system_properties),
-    command("voting_view", &[], |_, net| member::voting_view(net)),
+    command("voting_view", &[], |_, admin| member::voting_view(admin)),
     command("watch_summary", &["wchs"], watch_summary),
     command("watches", &["wchc"], watches),
     command("watches_by_path", &["wchp"], watches_by_path),
-    command("zabstate", &[], |_, net| member::zab_state(net)),
+    command("zabstate", &[], |_, admin| member::zab_state(admin)),
 ];
 
 pub(super) fn find(name: &str) -> Option<&'static Command> {
@@ -124,8 +127,8 @@ pub(super) fn to_body(value: Value) -> Body {
     }
 }
 
-fn configuration(_: &Request, net: &Net) -> Body {
-    let conf = monitor::Conf::collect(net);
+fn configuration(_: &Request, admin: &AdminState) -> Body {
+    let conf = monitor::Conf::collect(admin);
     to_body(json!({
         "client_port": conf.client_port,
         "data_dir": conf.data_dir,
@@ -139,8 +142,8 @@ fn configuration(_: &Request, net: &Net) -> Body {
     }))
 }
 
-fn connections(net: &Net, brief: bool) -> Body {
-    let all: Vec<Value> = net
+fn connections(admin: &AdminState, brief: bool) -> Body {
+    let all: Vec<Value> = admin
         .core
         .with_server(|server| {
             server.connections().map(|conn| connection_json(&conn, brief)).collect()
@@ -178,13 +181,13 @@ fn connection_json(conn: &ConnInfo<'_>, brief: bool) -> Value {
     Value::Object(info)
 }
 
-fn dirs(_: &Request, net: &Net) -> Body {
-    let (data, log) = monitor::dir_sizes(net);
+fn dirs(_: &Request, admin: &AdminState) -> Body {
+    let (data, log) = monitor::dir_sizes(admin);
     to_body(json!({ "datadir_size": data, "logdir_size": log }))
 }
 
-fn dump(_: &Request, net: &Net) -> Body {
-    let (expiry, ephemerals) = net
+fn dump(_: &Request, admin: &AdminState) -> Body {
+    let (expiry, ephemerals) = admin
         .core
         .with_server(|server| {
             // learners do not know it of global sessions
@@ -208,16 +211,16 @@ fn dump(_: &Request, net: &Net) -> Body {
     }))
 }
 
-fn environment(_: &Request, _: &Net) -> Body {
+fn environment(_: &Request, _: &AdminState) -> Body {
     let entries = environment::entries().into_iter();
     entries.map(|(name, value)| (name.to_owned(), json!(value))).collect()
 }
 
-fn trace_mask(net: &Net) -> Value {
-    json!(net.trace_mask.load(Ordering::Acquire))
+fn trace_mask(admin: &AdminState) -> Value {
+    json!(admin.trace_mask.load(Ordering::Acquire))
 }
 
-fn set_trace_mask(request: &Request, net: &Net) -> Body {
+fn set_trace_mask(request: &Request, admin: &AdminState) -> Body {
     let mask = request.query.iter().find(|(name, _)| name == "traceMask");
     let Some((_, text)) = mask else {
         return single_field_body("error", json!("setTraceMask requires long traceMask argument"));
@@ -225,7 +228,7 @@ fn set_trace_mask(request: &Request, net: &Net) -> Body {
 
     match text.parse::<i64>() {
         Ok(mask) => {
-            net.trace_mask.store(mask, Ordering::Release);
+            admin.trace_mask.store(mask, Ordering::Release);
             single_field_body("tracemask", json!(mask))
         }
         Err(_) => single_field_body(
@@ -235,22 +238,22 @@ fn set_trace_mask(request: &Request, net: &Net) -> Body {
     }
 }
 
-fn hash(_: &Request, net: &Net) -> Body {
-    let digests: Vec<Value> = monitor::digest_log(net)
+fn hash(_: &Request, admin: &AdminState) -> Body {
+    let digests: Vec<Value> = monitor::digest_log(admin)
         .into_iter()
         .map(|(zxid, digest)| json!({ "zxid": zxid, "digest": digest, "digest_version": 2 }))
         .collect();
     single_field_body("digests", json!(digests))
 }
 
-fn last_snapshot(_: &Request, net: &Net) -> Body {
-    let last = net.log.metrics().last_snapshot.or(net.startup.snapshot);
+fn last_snapshot(_: &Request, admin: &AdminState) -> Body {
+    let last = admin.log.metrics().last_snapshot.or(admin.startup.snapshot);
     let (zxid, at) = last.map_or((-1, -1), |(zxid, at)| (zxid.0, at));
     to_body(json!({ "zxid": format!("{zxid:x}"), "timestamp": at }))
 }
 
-fn monitor(_: &Request, net: &Net) -> Body {
-    let values = monitor::mntr_values(net).into_iter();
+fn monitor(_: &Request, admin: &AdminState) -> Body {
+    let values = monitor::mntr_values(admin).into_iter();
     values
         .map(|(name, value)| {
             let value = match value {
@@ -263,9 +266,9 @@ fn monitor(_: &Request, net: &Net) -> Body {
         .collect()
 }
 
-fn server_stats(net: &Net) -> Body {
-    let stats = monitor::ServerStats::collect(net);
-    let (data, log) = monitor::dir_sizes(net);
+fn server_stats(admin: &AdminState) -> Body {
+    let stats = monitor::ServerStats::collect(admin);
+    let (data, log) = monitor::dir_sizes(admin);
     let responses = json!({
         "last_buffer_size": stats.last_response,
         "min_buffer_size": stats.min_response,
@@ -278,7 +281,7 @@ fn server_stats(net: &Net) -> Body {
         "server_stats": {
             "packets_sent": stats.sent,
             "packets_received": stats.received,
-            "fsync_threshold_exceed_count": net.log.metrics().slow_syncs,
+            "fsync_threshold_exceed_count": admin.log.metrics().slow_syncs,
             "client_response_stats": responses,
             "data_dir_size": data,
             "log_dir_size": log,
@@ -311,16 +314,17 @@ fn server_stats(net: &Net) -> Body {
     body
 }
 
-fn system_properties(_: &Request, net: &Net) -> Body {
-    net.config
+fn system_properties(_: &Request, admin: &AdminState) -> Body {
+    admin
+        .config
         .properties
         .iter()
         .map(|(name, value)| (name.clone(), json!(shown::property_value(name, value))))
         .collect()
 }
 
-fn watch_summary(_: &Request, net: &Net) -> Body {
-    let summary = net.core.with_server(|server| server.watches_summary()).unwrap_or_default();
+fn watch_summary(_: &Request, admin: &AdminState) -> Body {
+    let summary = admin.core.with_server(|server| server.watches_summary()).unwrap_or_default();
     to_body(json!({
         "num_connections": summary.connections,
         "num_paths": summary.paths,
@@ -328,8 +332,8 @@ fn watch_summary(_: &Request, net: &Net) -> Body {
     }))
 }
 
-fn watches(_: &Request, net: &Net) -> Body {
-    let by_session = net.core.with_server(|server| server.watches_by_session());
+fn watches(_: &Request, admin: &AdminState) -> Body {
+    let by_session = admin.core.with_server(|server| server.watches_by_session());
     let map: Body = by_session
         .unwrap_or_default()
         .into_iter()
@@ -338,8 +342,8 @@ fn watches(_: &Request, net: &Net) -> Body {
     single_field_body("session_id_to_watched_paths", Value::Object(map))
 }
 
-fn watches_by_path(_: &Request, net: &Net) -> Body {
-    let by_path = net.core.with_server(|server| server.watches_by_path());
+fn watches_by_path(_: &Request, admin: &AdminState) -> Body {
+    let by_path = admin.core.with_server(|server| server.watches_by_path());
     let map: Body = by_path
         .unwrap_or_default()
         .into_iter()

@@ -4,19 +4,19 @@
 use serde_json::{Value, json};
 
 use super::commands::{Body, to_body};
+use crate::admin::AdminState;
 use crate::admin::monitor::{Member, zab_name};
 use crate::config::{QuorumServer, Role};
 use crate::ids::ServerId;
-use crate::net::Net;
 
-pub(super) fn leader(net: &Net) -> Body {
-    let Some(member) = Member::collect(net) else {
+pub(super) fn leader(admin: &AdminState) -> Body {
+    let Some(member) = Member::collect(admin) else {
         return to_body(json!({ "error": "server is not initialized" }));
     };
 
     let status = &member.status;
     // As in Java: an observer of a follower names that one.
-    let master = net.core.with_peer(|peer| peer.learner().map(|learner| learner.master()));
+    let master = admin.core.with_peer(|peer| peer.learner().map(|learner| learner.master()));
     let leader = master.flatten().or(status.leader);
     let server = leader.and_then(|id| status.active.server(id));
     let host = server.and_then(|server| server.addresses.first());
@@ -27,12 +27,12 @@ pub(super) fn leader(net: &Net) -> Body {
     }))
 }
 
-pub(super) fn observers(net: &Net) -> Body {
-    let learners = match Member::collect(net) {
+pub(super) fn observers(admin: &AdminState) -> Body {
+    let learners = match Member::collect(admin) {
         Some(member) => member.leading.map_or(member.observers, |leading| leading.learners),
         None => Vec::new(),
     };
-    let waiting = |link| match net.core.ensemble() {
+    let waiting = |link| match admin.core.ensemble() {
         Some(ensemble) => ensemble.quorum.queued_bytes(link),
         None => 0,
     };
@@ -58,8 +58,8 @@ pub(super) fn observers(net: &Net) -> Body {
     to_body(json!({ "synced_observers": observers.len(), "observers": observers }))
 }
 
-pub(super) fn voting_view(net: &Net) -> Body {
-    let Some(member) = Member::collect(net) else {
+pub(super) fn voting_view(admin: &AdminState) -> Body {
+    let Some(member) = Member::collect(admin) else {
         return to_body(json!({ "current_config": {} }));
     };
 
@@ -73,7 +73,7 @@ pub(super) fn voting_view(net: &Net) -> Body {
             let view = json!({
                 "server_addresses": addresses(|a| a.1),
                 "election_addresses": addresses(|a| a.2),
-                "client_address": client_address(net, server, member.status.id),
+                "client_address": client_address(admin, server, member.status.id),
                 "learner_type": "participant",
             });
             (server.id.to_string(), view)
@@ -82,10 +82,10 @@ pub(super) fn voting_view(net: &Net) -> Body {
     to_body(json!({ "current_config": view }))
 }
 
-pub(super) fn zab_state(net: &Net) -> Body {
+pub(super) fn zab_state(admin: &AdminState) -> Body {
     // While no server runs Java knows nothing of the member either.
-    let serving = net.core.with_server(|_| ()).is_some();
-    let member = match Member::collect(net) {
+    let serving = admin.core.with_server(|_| ()).is_some();
+    let member = match Member::collect(admin) {
         Some(member) if serving => member,
         _ => return to_body(json!({ "voting": false, "zabstate": "" })),
     };
@@ -101,7 +101,7 @@ pub(super) fn zab_state(net: &Net) -> Body {
         "is_leader": member.leading.is_some(),
         "quorum_address": address(|a| a.1),
         "election_address": address(|a| a.2),
-        "client_address": own.map_or(String::new(), |server| client_address(net, server, status.id)),
+        "client_address": own.map_or(String::new(), |server| client_address(admin, server, status.id)),
         "voting": status.active.is_voter(status.id),
         "last_zxid": format!("0x{zxid:x}"),
         "zab_epoch": zxid.epoch().0,
@@ -134,7 +134,7 @@ fn addresses_json(server: &QuorumServer, port: fn(&(String, u16, u16)) -> u16) -
 }
 
 /// Where clients reach a server, as far as this one knows.
-fn client_address(net: &Net, server: &QuorumServer, me: ServerId) -> String {
+fn client_address(admin: &AdminState, server: &QuorumServer, me: ServerId) -> String {
     if let Some((host, port)) = &server.client {
         return format_host_port(host, *port);
     }
@@ -142,9 +142,9 @@ fn client_address(net: &Net, server: &QuorumServer, me: ServerId) -> String {
         return String::new();
     }
 
-    net.config.client.as_ref().map_or(String::new(), |client| {
+    admin.config.client.as_ref().map_or(String::new(), |client| {
         let host = client.host.as_deref().unwrap_or("0.0.0.0");
-        format_host_port(host, net.bound.get().unwrap_or(client.port))
+        format_host_port(host, admin.ports.bound.get().unwrap_or(client.port))
     })
 }
 

@@ -18,8 +18,8 @@ use proto_security::tls::Acceptor;
 use proto_status::http::{Https, Limits, Request, Response};
 use serde_json::{Map, Value, json};
 
+use crate::admin::AdminState;
 use crate::config::Admin;
-use crate::net::Net;
 use access::Endpoint;
 use commands::Run;
 use status::StatusPage;
@@ -38,11 +38,11 @@ impl Port {
 }
 
 /// Reads the stores and binds the port. The error names the cause and the remedy.
-pub async fn bind(admin: &Admin) -> Result<Port, String> {
-    let acceptor = admin.tls.as_ref().map(|tls| tls.acceptor()).transpose();
+pub async fn bind(settings: &Admin) -> Result<Port, String> {
+    let acceptor = settings.tls.as_ref().map(|tls| tls.acceptor()).transpose();
     let acceptor = acceptor.map_err(|error| error.to_string())?;
-    let address = &admin.address;
-    let port = admin.port;
+    let address = &settings.address;
+    let port = settings.port;
     match proto_runtime::net::listen::bind_host(address, port).await {
         Ok(listener) => Ok(Port { listener, acceptor }),
         Err(error) => {
@@ -57,37 +57,37 @@ pub async fn bind(admin: &Admin) -> Result<Port, String> {
 }
 
 /// Serves until it is dropped.
-pub async fn serve(port: Port, net: Arc<Net>) {
-    let admin = &net.config.admin;
+pub async fn serve(port: Port, admin: Arc<AdminState>) {
+    let settings = &admin.config.admin;
     let limits = Limits {
-        idle: Duration::from_millis(admin.idle_timeout_ms.max(1)),
+        idle: Duration::from_millis(settings.idle_timeout_ms.max(1)),
         connections: 64,
-        crowded_from: net.descriptors.crowded_threshold(),
+        crowded_from: admin.ports.descriptors.crowded_threshold(),
     };
 
-    let is_unified = admin.tls.as_ref().is_some_and(|tls| tls.is_unified);
+    let is_unified = settings.tls.as_ref().is_some_and(|tls| tls.is_unified);
     let tls = port.acceptor.as_ref().map(|acceptor| acceptor.live().clone());
     let https = port.acceptor.map(|acceptor| Https {
         acceptor,
-        plain_connections: is_unified.then(|| net.counters.insecure_admin.clone()),
+        plain_connections: is_unified.then(|| admin.ports.counters.insecure_admin.clone()),
     });
-    let page = Arc::new(StatusPage::new(&net, https.is_some() && !is_unified));
-    let sampled = net.clone();
+    let page = Arc::new(StatusPage::new(&admin, https.is_some() && !is_unified));
+    let sampled = admin.clone();
     let sampler = page.clone();
     let address = port.listener.local_addr().ok().map(|address| address.ip());
 
     let serving =
         proto_status::http::serve_with_tls(port.listener, https, limits, move |request| {
-            let net = net.clone();
+            let admin = admin.clone();
             let page = page.clone();
             let certificates = tls.as_ref().map(|tls| tls.certificates()).unwrap_or_default();
             async move {
                 // The list of commands keeps its path, also where `admin.commandURL` is `/`.
-                let base = net.config.admin.command_url.trim_end_matches('/');
+                let base = admin.config.admin.command_url.trim_end_matches('/');
                 let is_list = request.path.trim_end_matches('/') == base;
                 match page.route(&request) {
-                    Some(route) if !is_list => page.answer(route, &net).await,
-                    _ => answer(request, &net, &Endpoint { address, certificates }).await,
+                    Some(route) if !is_list => page.answer(route, &admin).await,
+                    _ => answer(request, &admin, &Endpoint { address, certificates }).await,
                 }
             }
         });
@@ -98,8 +98,8 @@ pub async fn serve(port: Port, net: Arc<Net>) {
 const WITHOUT_SERVER: [&str; 6] =
     ["environment", "get_trace_mask", "monitor", "set_trace_mask", "system_properties", "zabstate"];
 
-async fn answer(mut request: Request, net: &Net, endpoint: &Endpoint) -> Response {
-    let base = net.config.admin.command_url.trim_end_matches('/');
+async fn answer(mut request: Request, admin: &AdminState, endpoint: &Endpoint) -> Response {
+    let base = admin.config.admin.command_url.trim_end_matches('/');
     let Some(rest) = request.path.strip_prefix(base) else {
         return Response::not_found();
     };
@@ -126,7 +126,7 @@ async fn answer(mut request: Request, net: &Net, endpoint: &Endpoint) -> Respons
     };
 
     // Between two roles in an ensemble (Java: `Command.isServerRequired`).
-    let serving = net.core.with_server(|_| ()).is_some();
+    let serving = admin.core.with_server(|_| ()).is_some();
     if !serving && !WITHOUT_SERVER.contains(&command.name) {
         let error = "This ZooKeeper instance is not currently serving requests";
         // Java answers with 200 here too, and a script would take the restore for done.
@@ -135,20 +135,20 @@ async fn answer(mut request: Request, net: &Net, endpoint: &Endpoint) -> Respons
     }
 
     if !matches!(command.run, Run::Get(_)) {
-        if let Err(access::Refused { status, why }) = access::check(&request, net, endpoint) {
+        if let Err(access::Refused { status, why }) = access::check(&request, admin, endpoint) {
             tracing::warn!("{} of {} is refused: {why}", command.name, request.peer);
             return error_response(status, command.name, why);
         }
     }
 
     match command.run {
-        Run::Get(run) if gets => json_response(200, command.name, run(&request, net)),
-        Run::Snapshot if gets => snapshots::snapshot(&request, net).await,
+        Run::Get(run) if gets => json_response(200, command.name, run(&request, admin)),
+        Run::Snapshot if gets => snapshots::snapshot(&request, admin).await,
         Run::Restore if request.method == Method::POST => {
-            snapshots::restore(&mut request, net).await
+            snapshots::restore(&mut request, admin).await
         }
         Run::ShedConnections if request.method == Method::POST => {
-            shed::shed_connections(&mut request, net).await
+            shed::shed_connections(&mut request, admin).await
         }
         // Java answers these with status 500 and where it failed.
         run if run.is_posted() => {

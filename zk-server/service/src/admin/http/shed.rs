@@ -8,19 +8,19 @@ use serde_json::{Value, json};
 
 use super::commands::to_body;
 use super::json_response;
-use crate::net::Net;
+use crate::admin::AdminState;
 
 const NAME: &str = "shed_connections";
 
 /// Bytes that a request may have: its one field takes twenty.
 const MAX_REQUEST_BYTES: usize = 4096;
 
-pub(super) async fn shed_connections(request: &mut Request, net: &Net) -> Response {
+pub(super) async fn shed_connections(request: &mut Request, admin: &AdminState) -> Response {
     let percentage = match read_percentage(request).await {
         Ok(percentage) => percentage,
         Err(why) => return json_response(400, NAME, to_body(json!({ "error": why }))),
     };
-    let count = net.core.shed_connections(percentage);
+    let count = admin.core.shed_connections(percentage);
     tracing::info!("Shed {count} connections ({percentage}%) for {}", request.peer);
     let answer = json!({ "connections_shed": count, "percentage_requested": percentage });
     json_response(200, NAME, to_body(answer))

@@ -9,36 +9,36 @@ use serde_json::json;
 
 use super::commands::Body;
 use super::{error_response, json_response};
-use crate::net::Net;
+use crate::admin::AdminState;
+use crate::net::deferred_flush;
 use crate::store::DiskFile;
 use crate::store::snapshot_upload::{Incoming, Received, SnapshotUploadError};
-use crate::threads::deferred_flush;
 use crate::threads::log::Taken;
 
-pub(super) async fn snapshot(request: &Request, net: &Net) -> Response {
+pub(super) async fn snapshot(request: &Request, admin: &AdminState) -> Response {
     const NAME: &str = "snapshot";
 
-    if let Some(refusal) = disabled_response(NAME, net.config.admin.snapshot, net) {
+    if let Some(refusal) = disabled_response(NAME, admin.config.admin.snapshot, admin) {
         return refusal;
     }
-    if !net.snapshot_rate_limit.snapshots.try_acquire() {
-        net.snapshot_rate_limit.lock().snapshots_limited += 1;
+    if !admin.snapshot_rate_limit.snapshots.try_acquire() {
+        admin.snapshot_rate_limit.lock().snapshots_limited += 1;
         return rate_limited_response(NAME);
     }
 
     let streaming = request.query.iter().find(|(name, _)| name == "streaming");
     let streaming = streaming.is_none_or(|(_, value)| value.eq_ignore_ascii_case("true"));
-    let Some(image) = net.core.with_server(|server| server.image()) else {
+    let Some(image) = admin.core.with_server(|server| server.image()) else {
         let error = "This ZooKeeper instance is not currently serving requests";
         return error_response(200, NAME, error);
     };
 
-    let why = match net.log.take_snapshot(image).await {
+    let why = match admin.log.take_snapshot(image).await {
         Ok(Ok(taken)) => return snapshot_response(taken, streaming),
         Ok(Err(error)) => error.to_string(),
         Err(_) => "the server is stopping".to_owned(),
     };
-    net.snapshot_rate_limit.lock().snapshot_errors += 1;
+    admin.snapshot_rate_limit.lock().snapshot_errors += 1;
     tracing::warn!("The snapshot that {} wants failed: {why}", request.peer);
     error_response(500, NAME, &why)
 }
@@ -78,47 +78,47 @@ impl Read for FromFile {
     }
 }
 
-pub(super) async fn restore(request: &mut Request, net: &Net) -> Response {
+pub(super) async fn restore(request: &mut Request, admin: &AdminState) -> Response {
     const NAME: &str = "restore";
 
-    if let Some(refusal) = disabled_response(NAME, net.config.admin.restore, net) {
+    if let Some(refusal) = disabled_response(NAME, admin.config.admin.restore, admin) {
         return refusal;
     }
 
     // Which does not count as one.
-    if let Some(Some(why)) = net.core.with_peer(|peer| peer.restore_obstacle()) {
-        return restore_failure(503, &why, request, net);
+    if let Some(Some(why)) = admin.core.with_peer(|peer| peer.restore_obstacle()) {
+        return restore_failure(503, &why, request, admin);
     }
-    if !net.snapshot_rate_limit.restores.try_acquire() {
-        net.snapshot_rate_limit.lock().restores_limited += 1;
+    if !admin.snapshot_rate_limit.restores.try_acquire() {
+        admin.snapshot_rate_limit.lock().restores_limited += 1;
         return rate_limited_response(NAME);
     }
 
     let begun = Instant::now();
-    let (status, why) = match try_restore(request, net).await {
+    let (status, why) = match try_restore(request, admin).await {
         Ok(zxid) => {
             let ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
             tracing::info!("Restore taken in {ms} ms");
-            net.snapshot_rate_limit.lock().restore_ms.record(ms);
+            admin.snapshot_rate_limit.lock().restore_ms.record(ms);
             let mut body = Body::new();
             body.insert("last_zxid".to_owned(), json!(zxid));
             return json_response(200, NAME, body);
         }
         Err(refused) => refused,
     };
-    restore_failure(status, &why, request, net)
+    restore_failure(status, &why, request, admin)
 }
 
-fn restore_failure(status: u16, why: &str, request: &Request, net: &Net) -> Response {
-    net.snapshot_rate_limit.lock().restore_errors += 1;
+fn restore_failure(status: u16, why: &str, request: &Request, admin: &AdminState) -> Response {
+    admin.snapshot_rate_limit.lock().restore_errors += 1;
     tracing::warn!("The snapshot from {} is not restored: {why}", request.peer);
     error_response(status, "restore", why)
 }
 
 /// The zxid of the snapshot that is the state of this server, or its ensemble, from here on; or the
 /// status and why it is not.
-async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, String)> {
-    let mut incoming = net.intake.begin(request.body.length()).map_err(internal_error)?;
+async fn try_restore(request: &mut Request, admin: &AdminState) -> Result<i64, (u16, String)> {
+    let mut incoming = admin.intake.begin(request.body.length()).map_err(internal_error)?;
     loop {
         let piece = request.body.next_chunk().await;
         let piece = piece.map_err(|error| (500, format!("the request breaks off: {error}")))?;
@@ -130,8 +130,8 @@ async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, Stri
     let reading = tokio::task::spawn_blocking(move || Incoming::read(incoming)).await;
     let Received { database, zxid, nodes, longest, same_digest } =
         reading.map_err(|error| (500, error.to_string()))?.map_err(internal_error)?;
-    if net.core.ensemble().is_some() {
-        check_node_size(longest, net).map_err(|why| (503, why))?;
+    if admin.core.ensemble().is_some() {
+        check_node_size(longest, admin).map_err(|why| (503, why))?;
     }
 
     let sessions = database.sessions().len();
@@ -145,7 +145,7 @@ async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, Stri
         tracing::warn!("The digest in the snapshot is not that of the tree it gives");
     }
 
-    match net.core.restore(database).await {
+    match admin.core.restore(database).await {
         Ok(Ok(())) => Ok(zxid.0),
         Ok(Err(why)) => Err((503, why)),
         Err(_) => Err((503, "the server is stopping".to_owned())),
@@ -153,8 +153,8 @@ async fn try_restore(request: &mut Request, net: &Net) -> Result<i64, (u16, Stri
 }
 
 /// Whether the other members can read it from this one, Java's too.
-fn check_node_size(longest: usize, net: &Net) -> Result<(), String> {
-    let most = net.limits.longest_record;
+fn check_node_size(longest: usize, admin: &AdminState) -> Result<(), String> {
+    let most = admin.config.limits.longest_record;
     if longest <= most {
         return Ok(());
     }
@@ -169,13 +169,13 @@ fn internal_error(error: SnapshotUploadError) -> (u16, String) {
 }
 
 /// Switched off, or impossible with this configuration.
-fn disabled_response(name: &'static str, enabled: bool, net: &Net) -> Option<Response> {
+fn disabled_response(name: &'static str, enabled: bool, admin: &AdminState) -> Option<Response> {
     if !enabled {
         tracing::warn!("The {name} command is disabled");
         let why = format!("admin.{name}.enabled is false");
         return Some(error_response(503, name, &why));
     }
-    if !net.config.files.last_processed_zxid {
+    if !admin.config.files.last_processed_zxid {
         let why = "serializeLastProcessedZxid.enabled must not be false for this command";
         return Some(error_response(500, name, why));
     }

@@ -9,18 +9,19 @@ use proto_runtime::format::local_time::LocalTime;
 use proto_status::exporter::{self, Bean, Collecting, Collector, quote_if_needed};
 
 use super::{Conf, ConnLatency, Member, ServerStats, measure_dirs};
+use crate::admin::AdminState;
 use crate::config::{QuorumServer, Role};
 use crate::core::conn::ConnStats;
 use crate::core::io::Mode;
 use crate::ids::{ServerId, SessionId};
-use crate::net::{Net, environment};
+use crate::net::environment;
 use crate::peer::PeerStatus;
 
 const DOMAIN: &str = "org.apache.ZooKeeperService";
 /// Keys of the parts of a bean's path.
 const PATH_KEYS: [&str; 6] = ["name0", "name1", "name2", "name3", "name4", "name5"];
 
-pub(super) struct Beans(pub(super) Arc<Net>);
+pub(super) struct Beans(pub(super) Arc<AdminState>);
 
 impl exporter::Server for Beans {
     fn collect<'a>(&'a self, out: &'a mut Collector) -> Collecting<'a> {
@@ -57,13 +58,13 @@ fn with_bean(
     add(&mut out.bean(DOMAIN, &properties));
 }
 
-fn export_all(net: &Net, out: &mut Collector) {
-    let conf = Conf::collect(net);
-    let Some(status) = net.core.peer_status() else {
-        return export_server(net, &conf, &[], out);
+fn export_all(admin: &AdminState, out: &mut Collector) {
+    let conf = Conf::collect(admin);
+    let Some(status) = admin.core.peer_status() else {
+        return export_server(admin, &conf, &[], out);
     };
 
-    let config = &net.config;
+    let config = &admin.config;
     let id = status.id;
     let root = format!("ReplicatedServer_id{id}");
     with_bean(out, &[], &[&root], |bean| {
@@ -85,12 +86,12 @@ fn export_all(net: &Net, out: &mut Collector) {
                 add_addresses(server, bean);
             }
             if member == id {
-                add_own_state(net, &status, bean);
-                add_limits(net, &conf, bean);
+                add_own_state(admin, &status, bean);
+                add_limits(admin, &conf, bean);
             }
         });
     }
-    export_server(net, &conf, &[&root, &format!("replica.{id}")], out);
+    export_server(admin, &conf, &[&root, &format!("replica.{id}")], out);
 }
 
 fn add_addresses(server: &QuorumServer, bean: &mut Bean<'_>) {
@@ -103,7 +104,7 @@ fn add_addresses(server: &QuorumServer, bean: &mut Bean<'_>) {
         .add("LearnerType", if server.role == Role::Observer { "OBSERVER" } else { "PARTICIPANT" });
 }
 
-fn add_own_state(net: &Net, status: &PeerStatus, bean: &mut Bean<'_>) {
+fn add_own_state(admin: &AdminState, status: &PeerStatus, bean: &mut Bean<'_>) {
     let state = match status.state {
         PeerState::Looking => "leaderelection",
         PeerState::Following => "following",
@@ -113,16 +114,16 @@ fn add_own_state(net: &Net, status: &PeerStatus, bean: &mut Bean<'_>) {
     bean.add("State", state)
         .add("ConfigVersion", status.active.version().0)
         .add("PartOfEnsemble", status.active.server(status.id).is_some())
-        .add("InitLimit", net.config.ensemble.init_limit)
-        .add("SyncLimit", net.config.ensemble.sync_limit);
+        .add("InitLimit", admin.config.ensemble.init_limit)
+        .add("SyncLimit", admin.config.ensemble.sync_limit);
 }
 
-fn add_limits(net: &Net, conf: &Conf, bean: &mut Bean<'_>) {
+fn add_limits(admin: &AdminState, conf: &Conf, bean: &mut Bean<'_>) {
     bean.add("TickTime", conf.tick_time)
         .add("MinSessionTimeout", conf.min_session_timeout)
         .add("MaxSessionTimeout", conf.max_session_timeout)
         .add("MaxClientCnxnsPerHost", conf.max_client_cnxns)
-        .add("MaxCnxns", net.config.limits.max_cnxns);
+        .add("MaxCnxns", admin.config.limits.max_cnxns);
 }
 
 /// A connection with a session, copied so that the rules run outside the core's lock.
@@ -135,9 +136,9 @@ struct Client {
 }
 
 /// Exports nothing during an election, as Apache's server does.
-fn export_server(net: &Net, conf: &Conf, parent: &[&str], out: &mut Collector) {
-    let stats = ServerStats::collect(net);
-    let copied = net.core.with_server(|server| {
+fn export_server(admin: &AdminState, conf: &Conf, parent: &[&str], out: &mut Collector) {
+    let stats = ServerStats::collect(admin);
+    let copied = admin.core.with_server(|server| {
         let clients = server.connections().filter(|one| one.open).map(|one| Client {
             address: one.peer,
             session: one.session,
@@ -163,8 +164,8 @@ fn export_server(net: &Net, conf: &Conf, parent: &[&str], out: &mut Collector) {
 
     with_bean(out, parent, &[name], |bean| {
         bean.add("ClientPort", conf.client_port.to_string());
-        add_limits(net, conf, bean);
-        add_stats(net, &stats, bean);
+        add_limits(admin, conf, bean);
+        add_stats(admin, &stats, bean);
     });
     with_bean(out, parent, &[name, "InMemoryDataTree"], |bean| {
         bean.add("NodeCount", stats.node_count)
@@ -181,8 +182,8 @@ fn export_server(net: &Net, conf: &Conf, parent: &[&str], out: &mut Collector) {
     }
 }
 
-fn add_stats(net: &Net, stats: &ServerStats, bean: &mut Bean<'_>) {
-    let (data_bytes, log_bytes) = measure_dirs(net);
+fn add_stats(admin: &AdminState, stats: &ServerStats, bean: &mut Bean<'_>) {
+    let (data_bytes, log_bytes) = measure_dirs(admin);
     bean.add("Version", environment::full_version())
         .add("MinRequestLatency", stats.min_latency)
         .add("AvgRequestLatency", stats.avg_latency)
@@ -195,7 +196,7 @@ fn add_stats(net: &Net, stats: &ServerStats, bean: &mut Bean<'_>) {
         .add("LastClientResponseSize", stats.last_response)
         .add("MinClientResponseSize", stats.min_response)
         .add("MaxClientResponseSize", stats.max_response)
-        .add("JuteMaxBufferSize", net.config.limits.jute_max_buffer)
+        .add("JuteMaxBufferSize", admin.config.limits.jute_max_buffer)
         .add("DataDirSize", data_bytes)
         .add("LogDirSize", log_bytes);
 
@@ -205,7 +206,7 @@ fn add_stats(net: &Net, stats: &ServerStats, bean: &mut Bean<'_>) {
             .add("MaxProposalSize", sizes.max);
     }
 
-    if let Some(us) = Member::collect(net).and_then(|member| member.status.election_us) {
+    if let Some(us) = Member::collect(admin).and_then(|member| member.status.election_us) {
         bean.add("ElectionTimeTaken", us / 1000);
     }
 }

@@ -6,9 +6,9 @@ use proto::quorum::PeerState;
 
 use super::Value;
 use super::metrics::int;
+use crate::admin::AdminState;
 use crate::core::io::Mode;
 use crate::ids::ServerId;
-use crate::net::Net;
 use crate::peer::{PeerStatus, ZabState};
 use crate::zab::Learner;
 use crate::zab::leader::{LeaderStatus, LearnerStatus, ProposalSizes};
@@ -27,11 +27,11 @@ pub struct Member {
 impl Member {
     /// `None` for a server that is alone, and for one that is cut off and serves read-only clients
     /// (Java: `ReadOnlyZooKeeperServer` knows nothing of its ensemble).
-    pub fn collect(net: &Net) -> Option<Self> {
-        if net.core.with_server(|server| server.mode()) == Some(Mode::ReadOnly) {
+    pub fn collect(admin: &AdminState) -> Option<Self> {
+        if admin.core.with_server(|server| server.mode()) == Some(Mode::ReadOnly) {
             return None;
         }
-        net.core.with_peer(|peer| Self {
+        admin.core.with_peer(|peer| Self {
             status: peer.status(),
             leading: peer.leader().map(|leader| leader.status()),
             observers: peer.learner().map_or_else(Vec::new, Learner::observers),
@@ -59,11 +59,11 @@ impl Member {
     }
 
     /// Gauges that only members of an ensemble have.
-    pub(super) fn gauges(&self, net: &Net) -> Vec<(&'static str, Value)> {
+    pub(super) fn gauges(&self, admin: &AdminState) -> Vec<(&'static str, Value)> {
         let count = |n: usize| int(n as u64);
         let mut all = vec![("quorum_size", count(self.status.active.config().voter_count()))];
         if let Some(leading) = &self.leading {
-            let up_us = net.core.now().mono_us.saturating_sub(leading.began_us);
+            let up_us = admin.core.now().mono_us.saturating_sub(leading.began_us);
             all.extend([
                 ("synced_followers", count(leading.synced_followers)),
                 ("synced_non_voting_followers", count(leading.synced_non_voting_followers)),

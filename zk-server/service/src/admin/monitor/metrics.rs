@@ -7,11 +7,12 @@ use super::member::Member;
 use super::names::{ADVANCED, BASIC, BY_SERVER, COUNTERS, GAUGES};
 use super::namespaces::NamespaceMetrics;
 use super::{ServerStats, Value, round_to_four_digits};
+use crate::admin::AdminState;
+use crate::admin::snapshot_rate_limit::SnapshotCommandMetrics;
 use crate::core::io::Mode;
 use crate::core::stats::{Latency, Sums};
+use crate::net::environment;
 use crate::net::secure::Secure;
-use crate::net::snapshot_rate_limit::SnapshotCommandMetrics;
-use crate::net::{Net, environment};
 use crate::peer::Peer;
 use crate::threads::ensemble::ElectionMetrics;
 use crate::threads::log::LogMetrics;
@@ -41,12 +42,12 @@ const RANKS: [(Option<&str>, f64); 5] = [
 const ADVANCED_RANKS: &[(usize, f64)] = &[(0, 0.5), (4, 0.9), (2, 0.99)];
 
 /// Number of queued packets for each learner, and their waiting time.
-fn packets(net: &Net) -> [Vec<(String, Sum)>; 2] {
-    let links = Member::collect(net).into_iter().flat_map(|member| {
+fn packets(admin: &AdminState) -> [Vec<(String, Sum)>; 2] {
+    let links = Member::collect(admin).into_iter().flat_map(|member| {
         let followers = member.leading.map(|leading| leading.learners);
         followers.into_iter().flatten().chain(member.observers)
     });
-    let Some(ensemble) = net.core.ensemble() else {
+    let Some(ensemble) = admin.core.ensemble() else {
         return Default::default();
     };
 
@@ -103,7 +104,7 @@ pub struct Metrics {
     handshakes: [u64; 3],
     open_files: u64,
     max_files: u64,
-    startup: crate::net::Startup,
+    startup: crate::threads::prepare::Startup,
     snapshot_rate_limit: SnapshotCommandMetrics,
     /// what a leader has of each server of the ensemble
     ack_ms: Vec<(String, Sum)>,
@@ -116,8 +117,8 @@ pub struct Metrics {
     observer_masters: bool,
 }
 
-fn scrub_gauges(net: &Net) -> [(&'static str, Value); 3] {
-    let report = net.scrub.report();
+fn scrub_gauges(admin: &AdminState) -> [(&'static str, Value); 3] {
+    let report = admin.scrub.report();
     let repairs = report.recent_repairs(proto_runtime::process::clock::now_ms()).count();
     let count = |count: usize| Value::Int(i64::try_from(count).unwrap_or(i64::MAX));
     [
@@ -128,8 +129,8 @@ fn scrub_gauges(net: &Net) -> [(&'static str, Value); 3] {
 }
 
 impl Metrics {
-    pub fn collect(net: &Net) -> Self {
-        let core = net.core.with_server(|server| {
+    pub fn collect(admin: &AdminState) -> Self {
+        let core = admin.core.with_server(|server| {
             let tree = server.database().tree();
             CoreMetrics {
                 stats: server.stats().clone(),
@@ -145,42 +146,43 @@ impl Metrics {
             }
         });
 
-        let mut member = Member::collect(net).map_or_else(Vec::new, |member| member.gauges(net));
-        let for_clients = net.secure.as_ref().and_then(Secure::days_left);
-        let ensemble = net.core.ensemble();
+        let mut member =
+            Member::collect(admin).map_or_else(Vec::new, |member| member.gauges(admin));
+        let for_clients = admin.ports.secure.as_ref().and_then(Secure::days_left);
+        let ensemble = admin.core.ensemble();
         let for_servers = ensemble.and_then(|ensemble| ensemble.quorum.certificate_days_left());
         let days_left = for_clients.into_iter().chain(for_servers).min();
         member.extend(days_left.map(|days| ("tls_certificate_days_left", Value::Int(days))));
 
-        let first = net.secure.iter().flat_map(Secure::client_days_left).min();
+        let first = admin.ports.secure.iter().flat_map(Secure::client_days_left).min();
         member
             .extend(first.map(|(days, _)| ("tls_client_certificate_days_left", Value::Int(days))));
-        member.extend(scrub_gauges(net));
+        member.extend(scrub_gauges(admin));
         Self {
-            server: ServerStats::collect(net),
+            server: ServerStats::collect(admin),
             core: core.unwrap_or_default(),
-            log: net.log.metrics().clone(),
-            disk_space: net.log.disk_space(),
-            rejected: net.admission.rejected.get(),
-            sessionless_expired: net.counters.sessionless_expired.get(),
-            dropped: net.counters.dropped.get(),
-            insecure_admin: net.counters.insecure_admin.get(),
-            handshakes: net.secure.as_ref().map_or([0; 3], |secure| {
+            log: admin.log.metrics().clone(),
+            disk_space: admin.log.disk_space(),
+            rejected: admin.ports.admission.rejected.get(),
+            sessionless_expired: admin.ports.counters.sessionless_expired.get(),
+            dropped: admin.ports.counters.dropped.get(),
+            insecure_admin: admin.ports.counters.insecure_admin.get(),
+            handshakes: admin.ports.secure.as_ref().map_or([0; 3], |secure| {
                 let under_way = secure.handshakes() as u64;
                 [under_way, secure.failed.get(), secure.exceeded.get()]
             }),
             open_files: environment::open_file_count(),
-            max_files: net.open_files.soft,
-            startup: net.startup,
-            snapshot_rate_limit: net.snapshot_rate_limit.metrics(),
-            packets: packets(net),
-            ack_ms: net.core.with_peer(|peer| ack_latencies(peer)).unwrap_or_default(),
+            max_files: admin.open_files.soft,
+            startup: admin.startup,
+            snapshot_rate_limit: admin.snapshot_rate_limit.metrics(),
+            packets: packets(admin),
+            ack_ms: admin.core.with_peer(|peer| ack_latencies(peer)).unwrap_or_default(),
             member,
-            elections: match net.core.ensemble() {
+            elections: match admin.core.ensemble() {
                 Some(ensemble) => ensemble.metrics().clone(),
                 None => ElectionMetrics::default(),
             },
-            observer_masters: net.config.ensemble.observer_port.is_some(),
+            observer_masters: admin.config.ensemble.observer_port.is_some(),
         }
     }
 

@@ -17,12 +17,12 @@ use proto::quorum::PeerState;
 use proto_runtime::metrics::Summary;
 use proto_runtime::metrics::telemetry::{MetricFamily, MetricType};
 
+use crate::admin::AdminState;
 use crate::core::Server;
 use crate::core::conn::ConnStats;
 use crate::core::io::Mode;
 use crate::ids::ServerId;
-use crate::net::Net;
-use crate::threads::deferred_flush;
+use crate::net::deferred_flush;
 use crate::zab::leader::ProposalSizes;
 pub use member::{Member, zab_name};
 pub use metrics::Metrics;
@@ -37,12 +37,12 @@ pub enum Value {
 }
 
 /// Names and values as `mntr` prints them, without its `zk_`.
-pub fn mntr_values(net: &Net) -> Vec<(String, Value)> {
+pub fn mntr_values(admin: &AdminState) -> Vec<(String, Value)> {
     let mut values = vec![
         ("version".to_owned(), Value::Text(crate::net::environment::full_version().to_owned())),
-        ("server_state".to_owned(), Value::Text(mode(net).name().to_owned())),
+        ("server_state".to_owned(), Value::Text(mode(admin).name().to_owned())),
     ];
-    if let Some(member) = Member::collect(net) {
+    if let Some(member) = Member::collect(admin) {
         let state = Value::Text(member.state());
         values.push(("peer_state".to_owned(), state));
         if member.status.state == PeerState::Observing {
@@ -51,24 +51,24 @@ pub fn mntr_values(net: &Net) -> Vec<(String, Value)> {
         }
     }
 
-    if net.config.metrics.prometheus {
+    if admin.config.metrics.prometheus {
         // Java's mntr shows what the provider keeps, as that names it.
-        for family in families(net) {
+        for family in families(admin) {
             append_samples(&family, &mut values);
         }
-    } else if !net.config.metrics.off {
-        Metrics::collect(net).append_values(&mut values);
+    } else if !admin.config.metrics.off {
+        Metrics::collect(admin).append_values(&mut values);
     }
     values
 }
 
-fn mode(net: &Net) -> Mode {
-    net.core.with_server(|server| server.mode()).unwrap_or_default()
+fn mode(admin: &AdminState) -> Mode {
+    admin.core.with_server(|server| server.mode()).unwrap_or_default()
 }
 
 /// Returns the metrics for Prometheus, with counters under their names of 3.9 and 3.10.
-pub fn prometheus_families(net: &Net) -> Vec<MetricFamily> {
-    let mut all = families(net);
+pub fn prometheus_families(admin: &AdminState) -> Vec<MetricFamily> {
+    let mut all = families(admin);
     let counters = all.iter().filter(|family| family.r#type() == MetricType::Counter);
     let totals: Vec<MetricFamily> = counters.map(with_name_of_3_10).collect();
     all.extend(totals);
@@ -81,9 +81,9 @@ fn with_name_of_3_10(counter: &MetricFamily) -> MetricFamily {
     MetricFamily { name, ..counter.clone() }
 }
 
-fn families(net: &Net) -> Vec<MetricFamily> {
-    let mut families = Metrics::collect(net).families();
-    if net.config.metrics.export_process {
+fn families(admin: &AdminState) -> Vec<MetricFamily> {
+    let mut families = Metrics::collect(admin).families();
+    if admin.config.metrics.export_process {
         proto_runtime::metrics::process::export_metrics(&mut families);
     }
     families
@@ -130,16 +130,16 @@ fn append_samples(family: &MetricFamily, out: &mut Vec<(String, Value)>) {
 }
 
 /// `srst`
-pub fn reset(net: &Net) {
-    net.core.with_server(Server::reset_stats);
-    net.counters.reset();
-    if let Some(secure) = &net.secure {
+pub fn reset(admin: &AdminState) {
+    admin.core.with_server(Server::reset_stats);
+    admin.ports.counters.reset();
+    if let Some(secure) = &admin.ports.secure {
         secure.reset();
     }
-    net.admission.rejected.reset();
-    net.snapshot_rate_limit.reset();
-    net.log.metrics().reset();
-    if let Some(ensemble) = net.core.ensemble() {
+    admin.ports.admission.rejected.reset();
+    admin.snapshot_rate_limit.reset();
+    admin.log.metrics().reset();
+    if let Some(ensemble) = admin.core.ensemble() {
         ensemble.metrics().reset();
     }
 }
@@ -167,11 +167,12 @@ pub struct ServerStats {
 }
 
 impl ServerStats {
-    pub fn collect(net: &Net) -> Self {
-        let now = net.core.now();
-        let connections = net.core.connection_count();
-        let proposal_sizes = Member::collect(net).and_then(|member| member.proposal_sizes());
-        net.core
+    pub fn collect(admin: &AdminState) -> Self {
+        let now = admin.core.now();
+        let connections = admin.core.connection_count();
+        let proposal_sizes = Member::collect(admin).and_then(|member| member.proposal_sizes());
+        admin
+            .core
             .with_server(|server| {
                 let stats = server.stats();
                 let (min_latency, avg_latency, max_latency) =
@@ -244,12 +245,12 @@ pub struct Conf {
 }
 
 impl Conf {
-    pub fn collect(net: &Net) -> Self {
-        let config = &net.config;
+    pub fn collect(admin: &AdminState) -> Self {
+        let config = &admin.config;
         let client = config.client.as_ref();
         Self {
-            client_port: net.bound.get().map_or(-1, i64::from),
-            secure_client_port: net.secure_bound.get().map_or(-1, i64::from),
+            client_port: admin.ports.bound.get().map_or(-1, i64::from),
+            secure_client_port: admin.ports.secure_bound.get().map_or(-1, i64::from),
             data_dir: version_dir(&config.data_dir),
             data_log_dir: version_dir(&config.data_log_dir),
             tick_time: config.tick_time_ms,
@@ -257,7 +258,7 @@ impl Conf {
             min_session_timeout: config.min_session_timeout_ms,
             max_session_timeout: config.max_session_timeout_ms,
             // A standalone server does not take it from myid, in Java too.
-            server_id: net.core.peer_status().map_or(ServerId(0), |peer| peer.id),
+            server_id: admin.core.peer_status().map_or(ServerId(0), |peer| peer.id),
             backlog: client.and_then(|c| c.backlog).map_or(-1, i64::from),
         }
     }
@@ -270,13 +271,13 @@ fn version_dir(dir: &Path) -> String {
 }
 
 /// Returns the bytes in the folders of snapshots and of the log. A hanging disk must not block threads that serve clients.
-pub fn dir_sizes(net: &Net) -> (u64, u64) {
-    deferred_flush::flush_and_block(|| measure_dirs(net))
+pub fn dir_sizes(admin: &AdminState) -> (u64, u64) {
+    deferred_flush::flush_and_block(|| measure_dirs(admin))
 }
 
-fn measure_dirs(net: &Net) -> (u64, u64) {
+fn measure_dirs(admin: &AdminState) -> (u64, u64) {
     let size = |dir: &Path| size_of(&dir.join(crate::store::facade::VERSION_DIR), 0);
-    (size(&net.config.data_dir), size(&net.config.data_log_dir))
+    (size(&admin.config.data_dir), size(&admin.config.data_log_dir))
 }
 
 fn size_of(dir: &Path, depth: u32) -> u64 {
@@ -293,8 +294,8 @@ fn size_of(dir: &Path, depth: u32) -> u64 {
 
 /// zxid and digest, oldest first (Java: `DataTree.getDigestLog`). Java notes one at every 128th
 /// transaction.
-pub fn digest_log(net: &Net) -> Vec<(i64, i64)> {
-    let digests = net.core.with_server(|server| server.database().digest_log());
+pub fn digest_log(admin: &AdminState) -> Vec<(i64, i64)> {
+    let digests = admin.core.with_server(|server| server.database().digest_log());
     digests.unwrap_or_default()
 }
 

@@ -171,12 +171,7 @@ async fn accept(
 
 impl ElectionNet {
     /// Serves a connection that another server has opened.
-    pub(in crate::net) fn admit(
-        self: &Arc<Self>,
-        stream: Incoming,
-        remote: SocketAddr,
-        place: Place,
-    ) {
+    pub(crate) fn admit(self: &Arc<Self>, stream: Incoming, remote: SocketAddr, place: Place) {
         let net = self.clone();
         self.runtime.spawn(async move {
             let identified = read_initial_message(&net, stream, remote, place).await;

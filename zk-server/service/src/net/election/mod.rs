@@ -34,6 +34,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::AbortHandle;
 
+use crate::clock::Clock;
 use crate::config::QuorumAuth;
 use crate::election::links::{Contact, Links, Order, Wire};
 use crate::ids::{Now, ServerId};
@@ -41,7 +42,6 @@ use crate::net::peer_tls::PeerTls;
 use crate::net::pending_handshakes::HostWarnings;
 use crate::net::voter::Voter;
 use crate::quorum::View;
-use crate::threads::clock::Clock;
 pub use port_check::PortState;
 use wire::Slot;
 
@@ -237,7 +237,7 @@ impl ElectionNet {
     }
 
     /// Closes the connections with a server.
-    pub(super) fn disconnect(&self, server: ServerId) {
+    pub(crate) fn disconnect(&self, server: ServerId) {
         let state = self.lock();
         let of_server = state.wires.values().filter(|slot| slot.server() == Some(server));
         of_server.for_each(|slot| slot.close());

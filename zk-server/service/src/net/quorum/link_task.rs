@@ -18,6 +18,8 @@ use super::link::{Link, Todo};
 use super::{QuorumNet, QuorumNetSettings, dial, set_socket_options};
 use crate::ids::{ServerId, Zxid};
 use crate::image::Image;
+use crate::net::Member;
+use crate::net::deferred_flush;
 use crate::net::peer_tls::Incoming;
 use crate::net::pending_handshakes::Place;
 use crate::net::pending_handshakes::SASL;
@@ -25,8 +27,6 @@ use crate::net::{peer_auth, peer_tls};
 use crate::peer::PeerInput;
 use crate::peer::io::Port;
 use crate::store::snapshot::wire::{self, Receiver};
-use crate::threads::core::Core;
-use crate::threads::deferred_flush;
 
 /// Bytes read by one call.
 const READ: usize = 64 << 10;
@@ -64,13 +64,13 @@ pub(super) async fn run_outgoing(
             let auth = settings.auth.as_deref();
             let limit = settings.connect_timeout;
             if let Err(why) = peer_auth::log_in(auth, &host, &mut stream, limit).await {
-                return finish(&net, &core, &link, Err(why.to_string()));
+                return finish(&net, &*core, &link, Err(why.to_string()));
             }
 
             if let Some(voter) = &settings.voter {
                 let opened = voter.open_zab(server, &mut stream, limit, || !link.is_ending());
                 if let Err(why) = opened.await {
-                    return finish(&net, &core, &link, Err(why));
+                    return finish(&net, &*core, &link, Err(why));
                 }
             }
 
@@ -88,7 +88,7 @@ pub(super) async fn run_outgoing(
         }
         Err(why) => Err(why),
     };
-    finish(&net, &core, &link, end);
+    finish(&net, &*core, &link, end);
 }
 
 /// Runs a link that a learner has opened. The peer gets the link with its first packet. Until then the connection is
@@ -133,7 +133,7 @@ pub(super) async fn run_incoming(
     let (read, write) = stream.into_halves(&mut buf);
     link.open(write);
     core.handle_peer_input(PeerInput::Accepted { link: link.id, peer });
-    core.handle_packets(link.id, [packet]);
+    core.handle_packets(link.id, &mut std::iter::once(packet));
 
     let mut talk = LinkTask::new(&net, &core, &link, read, peer.to_string(), false);
     talk.buf = buf;
@@ -141,7 +141,7 @@ pub(super) async fn run_incoming(
         Ok(()) => talk.run().await,
         end => end,
     };
-    finish(&net, &core, &link, end);
+    finish(&net, &*core, &link, end);
 }
 
 /// None when the connection ends without a byte: a check whether the port is open.
@@ -192,15 +192,12 @@ async fn wait_until_closed(link: &Link) {
 }
 
 /// The peer has closed the link, or is notified that it is gone.
-fn finish(net: &QuorumNet, core: &Core, link: &Link, end: End) {
+fn finish(net: &QuorumNet, core: &dyn Member, link: &Link, end: End) {
     net.remove_link(link.id);
     if let Some(socket) = link.socket() {
         let begun = Instant::now();
         let _ = SockRef::from(socket.socket().as_ref()).shutdown(std::net::Shutdown::Both);
-        if let Some(ensemble) = core.ensemble() {
-            let ms = begun.elapsed().as_millis();
-            ensemble.metrics().closing_ms.record(ms as u64);
-        }
+        core.record_closing(begun.elapsed());
     }
 
     if let (Err(reason), false) = (end, link.is_closed()) {
@@ -210,7 +207,7 @@ fn finish(net: &QuorumNet, core: &Core, link: &Link, end: End) {
 
 struct LinkTask<'a> {
     net: &'a QuorumNet,
-    core: &'a Arc<Core>,
+    core: &'a Arc<dyn Member>,
     link: &'a Arc<Link>,
     read: OwnedReadHalf,
     peer: String,
@@ -226,7 +223,7 @@ struct LinkTask<'a> {
 impl<'a> LinkTask<'a> {
     fn new(
         net: &'a QuorumNet,
-        core: &'a Arc<Core>,
+        core: &'a Arc<dyn Member>,
         link: &'a Arc<Link>,
         read: OwnedReadHalf,
         peer: String,
@@ -309,7 +306,7 @@ impl<'a> LinkTask<'a> {
         };
 
         if !packets.is_empty() {
-            self.core.handle_packets(self.link.id, packets.drain(..));
+            self.core.handle_packets(self.link.id, &mut packets.drain(..));
         } else if !self.buf.is_empty() {
             self.core.handle_peer_input(PeerInput::Receiving { link: self.link.id });
         }

@@ -13,12 +13,12 @@ use tokio::time::timeout;
 
 use super::{QuorumNet, link_task, set_socket_options};
 use crate::net::bind;
+use crate::net::deferred_flush;
 use crate::net::peer_tls::Incoming;
 use crate::net::pending_handshakes::Place;
 use crate::net::voter::{Term, Voter};
 use crate::peer::PeerInput;
 use crate::peer::io::Port;
-use crate::threads::deferred_flush;
 
 /// Links beyond this many are closed at once.
 const MAX_LINKS: usize = 1024;
@@ -71,7 +71,7 @@ pub(super) async fn lead_as_voter(net: Arc<QuorumNet>, voter: Arc<Voter>, term: 
 
 impl QuorumNet {
     /// Serves a connection that a learner has opened, if `is_wanted` still holds when its first packet arrives.
-    pub(in crate::net) fn admit(
+    pub(crate) fn admit(
         self: &Arc<Self>,
         stream: Incoming,
         peer: SocketAddr,

@@ -34,6 +34,7 @@ use tokio::task::AbortHandle;
 use crate::config::{QuorumAuth, QuorumServer, Role};
 use crate::ids::{LinkId, ServerId, Zxid};
 use crate::image::Image;
+use crate::net::Member;
 use crate::net::peer_tls::PeerTls;
 use crate::net::pending_handshakes::PendingHandshakes;
 use crate::net::voter::Voter;
@@ -41,7 +42,6 @@ use crate::peer::PeerInput;
 use crate::peer::io::Port;
 use crate::quorum::View;
 use crate::store::DatabaseSettings;
-use crate::threads::core::Core;
 
 pub use link::Link;
 
@@ -78,7 +78,7 @@ pub struct QuorumNet {
     settings: QuorumNetSettings,
     descriptors: Arc<Descriptors>,
     runtime: Handle,
-    core: OnceLock<Weak<Core>>,
+    core: OnceLock<Weak<dyn Member>>,
     links: Mutex<HashMap<LinkId, Arc<Link>>>,
     next_accepted: AtomicU64,
     /// where servers are
@@ -116,8 +116,8 @@ impl QuorumNet {
         }
     }
 
-    pub fn attach_core(&self, core: &Arc<Core>) {
-        let _ = self.core.set(Arc::downgrade(core));
+    pub fn attach_core(&self, core: Weak<dyn Member>) {
+        let _ = self.core.set(core);
     }
 
     /// Whole days until the certificate for other servers expires.
@@ -125,7 +125,7 @@ impl QuorumNet {
         self.settings.tls.as_ref()?.days_left()
     }
 
-    fn core(&self) -> Option<Arc<Core>> {
+    fn core(&self) -> Option<Arc<dyn Member>> {
         self.core.get().and_then(Weak::upgrade)
     }
 

@@ -14,8 +14,8 @@ use crate::extensions::greeting::{
     ANSWER, CORRELATION_ID, Channel, Greeting, Malformed, Mismatch, PREAMBLE,
 };
 use crate::ids::ServerId;
+use crate::net::deferred_flush;
 use crate::net::peer_auth::{self, OwnLoginError, PeerLoginError};
-use crate::threads::deferred_flush;
 
 /// Reason for which a connection is not one between two voters. Each text continues a sentence that names the peer.
 #[derive(Debug, thiserror::Error)]
@@ -69,7 +69,7 @@ impl HandshakeError {
 
 /// The channel of a voter that has connected.
 #[derive(Debug)]
-pub(super) enum Greeted {
+pub(crate) enum Greeted {
     Election,
     /// The voter follows this one's role of that number.
     Zab(Term),
@@ -193,8 +193,8 @@ impl Voter {
     fn check(&self, own: &Greeting, other: &Greeting) -> Result<(), Mismatch> {
         let checked = own.check(other);
         if checked == Err(Mismatch::OtherQuorum) {
-            if let Some(ensemble) = self.core().as_deref().and_then(|core| core.ensemble()) {
-                ensemble.election.disconnect(ServerId(other.node));
+            if let Some(core) = self.core() {
+                core.disconnect_election(ServerId(other.node));
             }
         }
         checked

@@ -23,13 +23,13 @@ use std::sync::{MutexGuard, PoisonError};
 use super::{Voter, VoterError};
 use crate::extensions::greeting::Mismatch;
 use crate::ids::{Epoch, Membership, QuorumId, Zxid};
+use crate::net::deferred_flush;
 use crate::store;
-use crate::threads::deferred_flush;
 use crate::tree::Database;
 
 /// The number of a role of this voter. Work for an earlier role has no effect.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(in crate::net) struct Term(u64);
+pub(crate) struct Term(u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Leadership {
@@ -84,12 +84,14 @@ impl Voter {
 
     fn history_with(&self, stored: &Option<Membership>) -> Result<History, RoleError> {
         let core = self.core().ok_or(RoleError::Changing)?;
-        let of_member = core.with_peer(|peer| {
-            let data_of = has_data(peer.database()?).then(|| quorum_of(*stored));
-            Some(History { data_of, epoch: peer.status().current_epoch })
-        });
         // A lone voter refuses each other one for its list of voters.
-        of_member.unwrap_or(Some(History::default())).ok_or(RoleError::Changing)
+        let mut history = Some(History::default());
+        core.visit_peer(&mut |peer| {
+            let data_of = peer.database().map(|data| has_data(data).then(|| quorum_of(*stored)));
+            history =
+                data_of.map(|data_of| History { data_of, epoch: peer.status().current_epoch });
+        });
+        history.ok_or(RoleError::Changing)
     }
 
     /// Stops accepting learners, and returns the number of the next role.
@@ -99,7 +101,7 @@ impl Voter {
         leadership.term
     }
 
-    pub(in crate::net) fn is_current(&self, term: Term) -> bool {
+    pub(crate) fn is_current(&self, term: Term) -> bool {
         self.leadership().term == term
     }
 
@@ -175,7 +177,7 @@ impl Voter {
             *stored = Some(new);
         }
         if let Some(core) = self.core() {
-            core.with_peer(|peer| peer.set_session_key(new.session_key));
+            core.visit_peer(&mut |peer| peer.set_session_key(new.session_key));
         }
         Ok(())
     }

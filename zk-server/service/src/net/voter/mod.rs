@@ -3,7 +3,7 @@
 //!
 //! | module | what it is |
 //! | --- | --- |
-//! | [`port`] | accepts connections, and finds the channel of each |
+//! | [`port`] | finds the channel of each connection |
 //! | `handshake` | both sides of the exchange in `crate::extensions::greeting` |
 //! | `membership` | the quorum that this voter's data belongs to |
 //!
@@ -30,12 +30,13 @@ use proto_security::tls::TlsError;
 
 use crate::config::{Config, QuorumAuth, VoterConfig};
 use crate::ids::{Membership, ServerId};
+use crate::net::Member;
 use crate::net::peer_tls::PeerTls;
 use crate::net::pending_handshakes::HostWarnings;
 use crate::store::{self, StoreError};
-use crate::threads::core::Core;
 
-pub(super) use membership::Term;
+pub(crate) use handshake::Greeted;
+pub(crate) use membership::Term;
 
 /// Reason for which a voter does not start.
 #[derive(Debug, thiserror::Error)]
@@ -67,7 +68,7 @@ pub struct Voter {
     stored: Mutex<Option<Membership>>,
     /// No other lock is taken while this one is held.
     leadership: Mutex<membership::Leadership>,
-    core: OnceLock<Weak<Core>>,
+    core: OnceLock<Weak<dyn Member>>,
     incoming_warnings: HostWarnings,
     outgoing_warnings: HostWarnings,
 }
@@ -98,8 +99,8 @@ impl Voter {
         })
     }
 
-    pub fn attach_core(&self, core: &Arc<Core>) {
-        let _ = self.core.set(Arc::downgrade(core));
+    pub fn attach_core(&self, core: Weak<dyn Member>) {
+        let _ = self.core.set(core);
     }
 
     /// The TLS of the port, and of connections to other voters.
@@ -107,12 +108,12 @@ impl Voter {
         self.tls.as_ref()
     }
 
-    fn core(&self) -> Option<Arc<Core>> {
+    fn core(&self) -> Option<Arc<dyn Member>> {
         self.core.get().and_then(Weak::upgrade)
     }
 
     /// Logs why a peer's connection is closed, at most once a minute for a host and a reason.
-    pub(super) fn warn_of_peer(&self, peer: SocketAddr, why: &str) {
+    pub(crate) fn warn_of_peer(&self, peer: SocketAddr, why: &str) {
         let line = format!("Closing the connection of {peer} on the controller's port");
         self.warn(&self.incoming_warnings, peer.ip(), &line, why);
     }

@@ -2,21 +2,16 @@
 //! and clients do not. Until then it has one of the places for unidentified connections.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
-use proto_runtime::net::listen::Listener;
 use proto_security::tls::{Duplex, HandshakeError as TlsHandshakeError, Refusal, finish};
 use tokio::net::TcpStream;
 
 use super::Voter;
 use super::handshake::{Greeted, HandshakeError};
 use crate::extensions::greeting::PREAMBLE;
-use crate::net::admission::Refusal as Crowded;
-use crate::net::peer_tls::Incoming;
-use crate::net::pending_handshakes::{PendingHandshakes, Place};
-use crate::net::{Net, connection};
+use crate::net::pending_handshakes::Place;
 
 /// Time for TLS, the first bytes, and a voter's login and greeting.
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -24,10 +19,10 @@ const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(10);
 const ANONYMOUS: &str = "ANONYMOUS";
 
 /// The reason in the warning about a Kafka request.
-pub(in crate::net) const KAFKA_REQUEST: &str = "it sent a Kafka request, but this node does not speak KRaft, so no node of Apache Kafka can \
+pub(crate) const KAFKA_REQUEST: &str = "it sent a Kafka request, but this node does not speak KRaft, so no node of Apache Kafka can \
      join it, and clients and tools must use a broker's listener";
 /// The reason in the warning about a TLS hello on a port without TLS.
-pub(in crate::net) const TLS_HELLO: &str =
+pub(crate) const TLS_HELLO: &str =
     "it sent a TLS hello, and this listener has no TLS: give all nodes the same security protocol";
 
 /// Reason for which a connection is closed. Each text continues a sentence that begins with the peer.
@@ -52,63 +47,24 @@ enum PortRefusal {
     Evicted,
 }
 
-/// Accepts until it is dropped.
-pub async fn accept(mut listener: Listener, net: Arc<Net>, voter: Arc<Voter>) {
-    let pending = Arc::new(PendingHandshakes::default());
-    loop {
-        let (stream, peer) = match listener.accept().await {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                tracing::warn!("Error accepting new connection: {error}");
-                tokio::time::sleep(Duration::from_millis(100)).await;
-                continue;
-            }
-        };
-
-        let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-        let _ = stream.set_nodelay(true);
-        let is_crowded = net.descriptors.is_crowded(&stream);
-        let place = pending.acquire(peer.ip(), is_crowded);
-        tokio::spawn(serve(stream, peer, place, net.clone(), voter.clone()));
-        if is_crowded {
-            pending.wait_for_evictions().await;
-        }
-    }
-}
-
-async fn serve(
+/// As [`identify`], within the limits of an unidentified connection. Returns `None` if the connection is refused.
+pub(crate) async fn identify_or_warn(
     stream: TcpStream,
     peer: SocketAddr,
-    place: Place,
-    net: Arc<Net>,
-    voter: Arc<Voter>,
-) {
+    place: &Place,
+    voter: &Voter,
+) -> Option<(Duplex, Option<Greeted>)> {
     let identified = tokio::select! {
         biased;
-        identified = Box::pin(identify(stream, &voter)) => identified,
+        identified = Box::pin(identify(stream, voter)) => identified,
         () = tokio::time::sleep(IDENTIFY_TIMEOUT) => Err(PortRefusal::Timeout),
         () = place.wait_for_eviction() => Err(PortRefusal::Evicted),
     };
-    let (stream, greeted) = match identified {
-        Ok(identified) => identified,
-        Err(PortRefusal::Harmless) => return,
-        Err(refusal) => return voter.warn_of_peer(peer, &refusal.to_string()),
-    };
-
-    let Some(greeted) = greeted else {
-        drop(place);
-        return serve_client(stream, peer, &net, &voter).await;
-    };
-    let Some(ensemble) = net.core.ensemble() else {
-        return;
-    };
-    let stream = Incoming::Greeted(Box::new(stream));
-    match greeted {
-        Greeted::Election => ensemble.election.admit(stream, peer, place),
-        Greeted::Zab(term) => {
-            ensemble.quorum.admit(stream, peer, place, move || voter.is_current(term));
-        }
+    match &identified {
+        Ok(_) | Err(PortRefusal::Harmless) => {}
+        Err(refusal) => voter.warn_of_peer(peer, &refusal.to_string()),
     }
+    identified.ok()
 }
 
 /// Returns the connection, and the channel of a voter. A client's first bytes are still in the stream.
@@ -162,18 +118,4 @@ async fn secure(stream: TcpStream, voter: &Voter) -> Result<Duplex, PortRefusal>
         }
     }
     Ok(Duplex::plain(stream).with_records(accepted.records, &accepted.first_bytes))
-}
-
-/// The limits of clients apply only here, so that clients cannot keep the voters apart.
-async fn serve_client(stream: Duplex, peer: SocketAddr, net: &Arc<Net>, voter: &Voter) {
-    if !net.descriptors.has_room_for_client(stream.socket()) {
-        net.admission.rejected.add(1);
-        return voter.warn_of_peer(peer, "file descriptors are short");
-    }
-    match net.admission.admit(peer.ip()) {
-        Ok(_place) => connection::serve_duplex(stream, peer, net).await,
-        Err(Crowded::Address { max } | Crowded::Total { max, .. }) => {
-            voter.warn_of_peer(peer, &format!("{max} connections are open already"));
-        }
-    }
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use proto_runtime::process::files::{self, Access};
 
-use crate::net::Net;
+use super::Parts;
 use crate::store::scrub::Folders;
 use crate::store::{FolderLock, StoreError, membership};
 
@@ -18,16 +18,16 @@ pub(super) struct Identity {
 }
 
 impl Identity {
-    pub(super) fn read(net: &Net) -> Self {
-        let myid = std::fs::read(net.config.data_dir.join(MYID)).ok();
-        let myid = if net.config.members.distributed { myid } else { None };
+    pub(super) fn read(parts: &Parts) -> Self {
+        let myid = std::fs::read(parts.config.data_dir.join(MYID)).ok();
+        let myid = if parts.config.members.distributed { myid } else { None };
         Self { myid, locks: [None, None] }
     }
 
     /// Returns the files that it has written again.
     pub(super) fn restore(
         &mut self,
-        net: &Net,
+        parts: &Parts,
         folders: &Folders,
     ) -> Result<Vec<PathBuf>, StoreError> {
         // This fails for a folder that the server has locked already.
@@ -39,16 +39,16 @@ impl Identity {
 
         // Another id stays, because the operator may have written it for the next start.
         let mut restored = Vec::new();
-        let path = net.config.data_dir.join(MYID);
+        let path = parts.config.data_dir.join(MYID);
         if let (Some(myid), Ok(false)) = (&self.myid, path.try_exists()) {
             files::replace(&path, &files::unfinished_path(&path), myid, Access::Default)
                 .map_err(StoreError::io("write", &path))?;
             restored.push(path);
         }
 
-        if let Some(voter) = &net.voter {
+        if let Some(voter) = &parts.voter {
             if voter.restore_membership()? {
-                restored.push(net.config.data_dir.join(membership::NAME));
+                restored.push(parts.config.data_dir.join(membership::NAME));
             }
         }
         Ok(restored)

@@ -20,11 +20,13 @@ use proto_runtime::process::clock::now_ms;
 use proto_status::history::{self, Event, Kind};
 use proto_status::scrub::{Damage, Progress, Report};
 
+use super::core::Core;
 use super::jobs::{RepairOrder, Repaired};
+use super::log::LogQueue;
 use crate::config::Config;
 use crate::core::io::Mode;
 use crate::ids::Zxid;
-use crate::net::Net;
+use crate::net::voter::Voter;
 use crate::store::StoreError;
 use crate::store::VERSION_DIR;
 use crate::store::orders::SyncedLog;
@@ -61,7 +63,7 @@ pub struct ScrubState {
 }
 
 impl ScrubState {
-    pub(super) fn read(data_dir: &Path) -> Self {
+    pub(crate) fn read(data_dir: &Path) -> Self {
         // This start has read the epochs, and has no other znodes than those of its files.
         let mut report = Report::read(data_dir).unwrap_or_default();
         let loss = Damage::of_lost_files("", 0);
@@ -110,11 +112,22 @@ pub fn describe_folders(config: &Config) -> String {
     format!("{data_dir} or {}", config.data_log_dir.display())
 }
 
+/// The parts of the server that the scrub uses.
+#[derive(Debug)]
+pub(crate) struct Parts {
+    pub(crate) config: Arc<Config>,
+    pub(crate) core: Arc<Core>,
+    pub(crate) log: Arc<LogQueue>,
+    pub(crate) state: Arc<ScrubState>,
+    /// set if this server is the voter of a Kafka node
+    pub(crate) voter: Option<Arc<Voter>>,
+}
+
 /// Starts the thread. It ends with the process, which may interrupt a pass or a repair at any point.
-pub(super) fn start(net: &Arc<Net>) {
+pub(crate) fn start(parts: &Arc<Parts>) {
     let scrubber = Scrubber {
-        net: net.clone(),
-        identity: Identity::read(net),
+        parts: parts.clone(),
+        identity: Identity::read(parts),
         damaged: Findings::default(),
         wrong_epochs: Vec::new(),
         is_requested: false,
@@ -156,7 +169,7 @@ fn stopping_error() -> StoreError {
 }
 
 struct Scrubber {
-    net: Arc<Net>,
+    parts: Arc<Parts>,
     identity: Identity,
     damaged: Findings,
     wrong_epochs: Vec<PathBuf>,
@@ -172,15 +185,15 @@ struct Scrubber {
 
 impl Scrubber {
     fn run(mut self) {
-        let net = self.net.clone();
+        let parts = self.parts.clone();
         let mut previous_times = None;
         let mut checked_times = None;
         loop {
             std::thread::sleep(POLL_INTERVAL);
-            net.scrub.take_request();
+            parts.state.take_request();
 
             // The check waits until the folders are quiet, because a new report would make a running `rm -r` fail.
-            let times = Some(read_change_times(&net.config));
+            let times = Some(read_change_times(&parts.config));
             if times == previous_times && times != checked_times {
                 self.report_lost_files();
                 checked_times = times;
@@ -188,19 +201,19 @@ impl Scrubber {
             previous_times = times;
 
             let is_retry_due = self.failed_repair.is_none_or(|at| at.elapsed() >= RETRY_INTERVAL);
-            if net.scrub.has_request() || self.is_pass_due() {
+            if parts.state.has_request() || self.is_pass_due() {
                 self.scrub();
             } else if !self.damaged.is_empty() && is_retry_due && self.repair().is_ok() {
-                net.scrub.save();
+                parts.state.save();
             }
         }
     }
 
     /// Lists lost files as damage for as long as they are lost, and warns once.
     fn report_lost_files(&self) {
-        let Some(Ok(is_lost)) = self.net.log.has_lost_files() else { return };
-        let scrub = &self.net.scrub;
-        let loss = Damage::of_lost_files(&describe_folders(&self.net.config), now_ms());
+        let Some(Ok(is_lost)) = self.parts.log.has_lost_files() else { return };
+        let scrub = &self.parts.state;
+        let loss = Damage::of_lost_files(&describe_folders(&self.parts.config), now_ms());
 
         if !is_lost {
             scrub.update(|report| report.damage.retain(|known| known.subject != loss.subject));
@@ -216,14 +229,14 @@ impl Scrubber {
 
     /// Fails if files are lost, and no operator has asked to store them again.
     fn check_may_write(&self) -> Result<(), StoreError> {
-        if !self.is_requested && self.net.log.has_lost_files().ok_or_else(stopping_error)?? {
+        if !self.is_requested && self.parts.log.has_lost_files().ok_or_else(stopping_error)?? {
             return Err(StoreError::LostFiles);
         }
         Ok(())
     }
 
     fn is_pass_due(&self) -> bool {
-        let Some(interval_ms) = self.net.config.files.scrub_interval_ms else {
+        let Some(interval_ms) = self.parts.config.files.scrub_interval_ms else {
             return false;
         };
         if self.idle_since.elapsed() < START_DELAY.min(Duration::from_millis(interval_ms)) {
@@ -231,7 +244,7 @@ impl Scrubber {
         }
 
         // Damage from before the start has to be found again, or shown to be gone.
-        self.net.scrub.update(|report| {
+        self.parts.state.update(|report| {
             let has_former_damage = !self.has_passed && !report.damage.is_empty();
             has_former_damage || report.is_pass_due(now_ms(), interval_ms)
         })
@@ -239,12 +252,12 @@ impl Scrubber {
 
     /// Runs a pass, and repairs what it has found.
     fn scrub(&mut self) {
-        let net = self.net.clone();
+        let parts = self.parts.clone();
         // A request that arrives during this pass gets a whole pass of its own.
-        let requests = net.scrub.open_requests.load(Ordering::Acquire);
+        let requests = parts.state.open_requests.load(Ordering::Acquire);
         self.is_requested = requests > 0;
         if self.is_requested {
-            net.scrub.update(|report| report.place = None);
+            parts.state.update(|report| report.place = None);
         }
 
         let checked = self.check_files();
@@ -254,7 +267,7 @@ impl Scrubber {
             Err(StoreError::LostFiles) => return,
             Err(error) => {
                 tracing::error!("The scrub cannot check the snapshots and logs: {error}");
-                net.scrub.update(|report| report.unchecked_files = 1);
+                parts.state.update(|report| report.unchecked_files = 1);
             }
         }
 
@@ -263,9 +276,9 @@ impl Scrubber {
         }
         self.report_wrong_epochs();
 
-        net.scrub.open_requests.fetch_sub(requests, Ordering::AcqRel);
-        net.scrub.update(|report| report.requested_passes += u64::from(requests > 0));
-        net.scrub.save();
+        parts.state.open_requests.fetch_sub(requests, Ordering::AcqRel);
+        parts.state.update(|report| report.requested_passes += u64::from(requests > 0));
+        parts.state.save();
     }
 
     fn report_wrong_epochs(&mut self) {
@@ -279,35 +292,37 @@ impl Scrubber {
                 remedy: REMEDY.to_owned(),
             };
             tracing::error!("{} ({REMEDY})", damage.sentence());
-            self.net.scrub.update(|report| report.add_damage(damage));
+            self.parts.state.update(|report| report.add_damage(damage));
         }
     }
 
     fn check_files(&mut self) -> Result<(), StoreError> {
-        let net = self.net.clone();
+        let parts = self.parts.clone();
         self.damaged = Findings::default();
         self.restore_small_files()?;
 
         let log = self.synced_log()?;
         let pass = Pass::new(log.folders(), log.last_zxid(), self.max_record_bytes())?;
 
-        let place = net.scrub.report().place;
+        let place = parts.state.report().place;
         let first = place.and_then(|place| i64::from_str_radix(&place, 16).ok());
         let files = pass.files_from(Zxid(first.unwrap_or(0)));
         let total_bytes = files.iter().map(|file| file.named.len).sum();
-        net.scrub.update(|report| {
+        parts.state.update(|report| {
             report.progress = Progress { checked_bytes: 0, total_bytes };
             report.unchecked_files = 0;
         });
 
-        let meter: Arc<dyn Meter> = Arc::new(Pace::new(net.clone()));
+        let meter: Arc<dyn Meter> = Arc::new(Pace::new(parts.clone()));
         let mut last_save = Instant::now();
         let mut checked_bytes = 0;
         for file in &files {
             // After a restart, the pass has to find the damaged files again.
             if self.damaged.is_empty() && last_save.elapsed() >= SAVE_INTERVAL {
-                net.scrub.update(|report| report.place = Some(format!("{:x}", file.named.zxid.0)));
-                net.scrub.save();
+                parts
+                    .state
+                    .update(|report| report.place = Some(format!("{:x}", file.named.zxid.0)));
+                parts.state.save();
                 last_save = Instant::now();
             }
 
@@ -315,7 +330,7 @@ impl Scrubber {
                 self.damaged.files.push(file.clone());
             }
             checked_bytes += file.named.len;
-            net.scrub.update(|report| report.progress.checked_bytes = checked_bytes);
+            parts.state.update(|report| report.progress.checked_bytes = checked_bytes);
         }
 
         // With a damaged file, the proof follows the repair.
@@ -328,20 +343,20 @@ impl Scrubber {
     }
 
     fn synced_log(&self) -> Result<SyncedLog, StoreError> {
-        self.net.log.jobs().map(|jobs| jobs.log.clone()).ok_or_else(stopping_error)
+        self.parts.log.jobs().map(|jobs| jobs.log.clone()).ok_or_else(stopping_error)
     }
 
     fn max_record_bytes(&self) -> usize {
-        self.net.limits.longest_record.max(MIN_RECORD_LIMIT_BYTES)
+        self.parts.config.limits.longest_record.max(MIN_RECORD_LIMIT_BYTES)
     }
 
     /// Restores the folders and small files that a start needs. Returns the history that the other files must have.
     fn restore_small_files(&mut self) -> Result<Option<Trail>, StoreError> {
         self.check_may_write()?;
-        let mut prepared = self.net.log.prepare_scrub().ok_or_else(stopping_error)??;
+        let mut prepared = self.parts.log.prepare_scrub().ok_or_else(stopping_error)??;
         self.wrong_epochs = prepared.wrong_epochs;
         let folders = self.synced_log()?.folders();
-        prepared.restored.extend(self.identity.restore(&self.net, &folders)?);
+        prepared.restored.extend(self.identity.restore(&self.parts, &folders)?);
 
         for path in prepared.restored {
             let reason = "it was missing or wrong, and is written again".to_owned();
@@ -359,7 +374,7 @@ impl Scrubber {
         }
 
         let (verdict, last) = checked;
-        let is_broken = self.note_verdict(describe_folders(&self.net.config), verdict);
+        let is_broken = self.note_verdict(describe_folders(&self.parts.config), verdict);
         self.damaged.broken_at = is_broken.then_some(last);
         Ok(!is_broken)
     }
@@ -371,7 +386,7 @@ impl Scrubber {
             return Ok((Verdict::Unchecked(reason), Zxid::NONE));
         };
 
-        let meter: Arc<dyn Meter> = Arc::new(Pace::unplanned(self.net.clone()));
+        let meter: Arc<dyn Meter> = Arc::new(Pace::unplanned(self.parts.clone()));
         let verdict =
             check_start(&self.synced_log()?.folders(), &trail, self.max_record_bytes(), &meter);
         Ok((verdict, trail.last()))
@@ -383,7 +398,7 @@ impl Scrubber {
             Verdict::Intact => false,
             Verdict::Unchecked(error) => {
                 tracing::warn!("The scrub cannot open {subject}: {error}");
-                self.net.scrub.update(|report| report.unchecked_files += 1);
+                self.parts.state.update(|report| report.unchecked_files += 1);
                 false
             }
             Verdict::Damaged(reason) => {
@@ -394,7 +409,7 @@ impl Scrubber {
                 let damage = Damage { subject, reason, found_ms: now_ms(), remedy: String::new() };
                 let sentence = damage.sentence();
                 tracing::error!("{sentence} The server replaces it by a new snapshot");
-                if self.net.scrub.update(|report| report.add_damage(damage)) {
+                if self.parts.state.update(|report| report.add_damage(damage)) {
                     history::record(Event::new(Kind::Damage, &sentence));
                 }
                 true
@@ -405,7 +420,7 @@ impl Scrubber {
     fn finish_pass(&mut self, files: usize) {
         self.has_passed = true;
         let subjects = &self.damaged.subjects;
-        let report = self.net.scrub.update(|report| {
+        let report = self.parts.state.update(|report| {
             report.last_pass_ms = Some(now_ms());
             report.place = None;
             report.damage.retain(|damage| subjects.contains(&damage.subject));
@@ -440,7 +455,7 @@ impl Scrubber {
             "the repair waits, because {error}; keep the server running, and run zkServer.sh scrub when that is solved"
         );
         tracing::error!("Damaged files are not replaced yet: {remedy}");
-        self.net.scrub.update(|report| {
+        self.parts.state.update(|report| {
             for damage in &mut report.damage {
                 damage.remedy.clone_from(&remedy);
             }
@@ -457,7 +472,7 @@ impl Scrubber {
         let Repaired { snapshot, set_aside } = repaired?;
 
         let subject = format_first_names(std::mem::take(&mut self.damaged).subjects.into_iter());
-        let report = self.net.scrub.update(|report| {
+        let report = self.parts.state.update(|report| {
             report.damage.clear();
             report.add_repair(&subject, now_ms());
             report.clone()
@@ -471,7 +486,8 @@ impl Scrubber {
             tracing::info!("Set aside as {}", path.display());
         }
 
-        if let Some(finding) = report.failing_disk(&describe_folders(&self.net.config), now_ms()) {
+        if let Some(finding) = report.failing_disk(&describe_folders(&self.parts.config), now_ms())
+        {
             tracing::error!("{}", finding.sentence);
             history::record(Event::new(Kind::Damage, &finding.sentence));
         }
@@ -498,12 +514,12 @@ impl Scrubber {
         self.check_may_write()?;
 
         let (answer, result) = mpsc::channel();
-        self.net.core.with_server(move |server| {
+        self.parts.core.with_server(move |server| {
             // A server without a quorum has also applied transactions that a leader may still cut.
             if server.mode() != Mode::ReadOnly {
                 let damaged = self.damaged.files.clone();
                 let broken_at = self.damaged.broken_at;
-                self.net.log.repair(RepairOrder {
+                self.parts.log.repair(RepairOrder {
                     image: server.image(),
                     damaged,
                     broken_at,

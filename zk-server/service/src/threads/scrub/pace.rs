@@ -5,7 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::POLL_INTERVAL;
-use crate::net::Net;
+use super::Parts;
 use crate::store::scrub::Meter;
 
 /// Time for which one read gives way to syncs of the log. A busy server is scrubbed too, only more slowly.
@@ -14,20 +14,20 @@ const YIELD_STEP: Duration = Duration::from_millis(2);
 
 #[derive(Debug)]
 pub(super) struct Pace {
-    net: Arc<Net>,
+    parts: Arc<Parts>,
     last_poll: Mutex<Instant>,
     /// the total of the progress does not include these reads yet
     is_unplanned: bool,
 }
 
 impl Pace {
-    pub(super) fn new(net: Arc<Net>) -> Self {
-        Self { net, last_poll: Mutex::new(Instant::now()), is_unplanned: false }
+    pub(super) fn new(parts: Arc<Parts>) -> Self {
+        Self { parts, last_poll: Mutex::new(Instant::now()), is_unplanned: false }
     }
 
     /// Returns the pace of reads that follow the files of a pass.
-    pub(super) fn unplanned(net: Arc<Net>) -> Self {
-        Self { is_unplanned: true, ..Self::new(net) }
+    pub(super) fn unplanned(parts: Arc<Parts>) -> Self {
+        Self { is_unplanned: true, ..Self::new(parts) }
     }
 
     /// Takes an operator's request, and writes the progress for a waiting operator.
@@ -38,7 +38,7 @@ impl Pace {
         }
         *last_poll = Instant::now();
 
-        let state = &self.net.scrub;
+        let state = &self.parts.state;
         state.take_request();
         if state.has_request() {
             state.save();
@@ -48,7 +48,7 @@ impl Pace {
 
 impl Meter for Pace {
     fn on_read(&self, bytes: usize) {
-        self.net.scrub.update(|report| {
+        self.parts.state.update(|report| {
             let progress = &mut report.progress;
             if self.is_unplanned {
                 progress.total_bytes += bytes as u64;
@@ -57,7 +57,7 @@ impl Meter for Pace {
                 progress.total_bytes.min(progress.checked_bytes + bytes as u64);
         });
 
-        let speed = self.net.config.files.scrub_bytes_per_second;
+        let speed = self.parts.config.files.scrub_bytes_per_second;
         let micros = speed.map_or(0, |speed| bytes as u64 * 1_000_000 / speed);
         let mut pause = Duration::from_micros(micros);
         loop {
@@ -71,7 +71,7 @@ impl Meter for Pace {
         }
 
         let begun = Instant::now();
-        while self.net.log.waiting.since().is_some() && begun.elapsed() < MAX_YIELD {
+        while self.parts.log.waiting.since().is_some() && begun.elapsed() < MAX_YIELD {
             sleep(YIELD_STEP);
         }
     }

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use super::super::clock::Clock;
 use super::super::core::Core;
 use super::super::log::{LogQueue, LogSettings, LogThread, Purges};
+use crate::clock::Clock;
 use crate::core::{Server, Settings};
 use crate::ids::Zxid;
 use crate::store::disk::{Access, DirEntry};

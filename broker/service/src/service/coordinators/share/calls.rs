@@ -100,7 +100,10 @@ fn call_local<P, T: Send + 'static>(
 
     let mut results = Vec::new();
     let groups = match coordinators.groups.get() {
-        Some(groups) if coordinators.leadership.may_coordinate(OFFSETS_TOPIC) && coordinators.cluster.known.is_open() => {
+        Some(groups)
+            if coordinators.leadership.may_coordinate(OFFSETS_TOPIC)
+                && coordinators.cluster.known.is_open() =>
+        {
             Some(groups)
         }
         _ => None,
@@ -118,7 +121,11 @@ fn call_local<P, T: Send + 'static>(
             Some(reply) => reply.await.ok(),
             None => None,
         };
-        let may_answer = coordinators.leadership.lease.wait_until(|| coordinators.leadership.may_coordinate(OFFSETS_TOPIC)).await;
+        let may_answer = coordinators
+            .leadership
+            .lease
+            .wait_until(|| coordinators.leadership.may_coordinate(OFFSETS_TOPIC))
+            .await;
         let code = match reply {
             Some(Reply::ShareStates(code)) if may_answer => code,
             _ => ErrorCode::COORDINATOR_NOT_AVAILABLE,

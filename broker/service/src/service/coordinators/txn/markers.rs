@@ -33,7 +33,11 @@ type Queue = mpsc::UnboundedSender<Markers>;
 
 /// Hands the markers of partitions that are led here straight to their shards, and queues the others. Runs under the
 /// coordinator's lock.
-pub(crate) fn route_markers(coordinators: &Weak<Coordinators>, queue: &Queue, mut markers: Markers) {
+pub(crate) fn route_markers(
+    coordinators: &Weak<Coordinators>,
+    queue: &Queue,
+    mut markers: Markers,
+) {
     let partitions = std::mem::take(&mut markers.partitions);
     let strong = coordinators.upgrade();
     let shared = Arc::new(markers.clone());
@@ -46,7 +50,9 @@ pub(crate) fn route_markers(coordinators: &Weak<Coordinators>, queue: &Queue, mu
                 notify_coordinator(&coordinators, &all, vec![(at, MarkerResult::Answered(code))]);
             }
         });
-        let append = |coordinators: &Arc<Coordinators>| try_append_marker(coordinators, &markers, &partition, done);
+        let append = |coordinators: &Arc<Coordinators>| {
+            try_append_marker(coordinators, &markers, &partition, done)
+        };
         if !strong.as_ref().is_some_and(append) {
             markers.partitions.push(partition);
         }
@@ -59,7 +65,10 @@ pub(crate) fn route_markers(coordinators: &Weak<Coordinators>, queue: &Queue, mu
 }
 
 /// Sends what the coordinator asks for, as long as there is one.
-pub(crate) async fn send(coordinators: Weak<Coordinators>, mut inbox: mpsc::UnboundedReceiver<Markers>) {
+pub(crate) async fn send(
+    coordinators: Weak<Coordinators>,
+    mut inbox: mpsc::UnboundedReceiver<Markers>,
+) {
     let mut queues: HashMap<i32, Queue> = HashMap::new();
     while let Some(markers) = inbox.recv().await {
         let Some(strong) = coordinators.upgrade() else {
@@ -92,7 +101,11 @@ fn notify_coordinator(coordinators: &Coordinators, markers: &Markers, results: R
 }
 
 /// One broker's queue.
-async fn send_to(leader: i32, coordinators: Weak<Coordinators>, mut waiting: mpsc::UnboundedReceiver<Markers>) {
+async fn send_to(
+    leader: i32,
+    coordinators: Weak<Coordinators>,
+    mut waiting: mpsc::UnboundedReceiver<Markers>,
+) {
     let places = Arc::new(Semaphore::new(IN_FLIGHT));
     loop {
         let Ok(place) = places.clone().acquire_owned().await else {
@@ -128,7 +141,8 @@ async fn send_request(
 ) -> Option<Vec<WritableTxnMarkerResult>> {
     let protocol = Protocol::from_config(&coordinators.settings.config());
     let answered = async {
-        let connection = coordinators.txn_connections.get_or_connect(&coordinators.cluster, leader).await?;
+        let connection =
+            coordinators.txn_connections.get_or_connect(&coordinators.cluster, leader).await?;
         let version = request_version::<WriteTxnMarkersRequest>(protocol, &connection)?;
         Ok::<_, Unreachable>(connection.call_with_version(version, request).await?)
     };
@@ -142,7 +156,11 @@ async fn send_request(
 }
 
 /// Reports the result of each marker to the coordinator.
-fn report_results(coordinators: &Coordinators, all: &[Markers], answers: Option<Vec<WritableTxnMarkerResult>>) {
+fn report_results(
+    coordinators: &Coordinators,
+    all: &[Markers],
+    answers: Option<Vec<WritableTxnMarkerResult>>,
+) {
     for (markers, results) in all.iter().zip(results_of(all, answers)) {
         notify_coordinator(coordinators, markers, results);
     }

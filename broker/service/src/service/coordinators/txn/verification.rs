@@ -71,7 +71,8 @@ async fn ask_coordinator(
         }
     }
 
-    let connection = coordinators.txn_connections.get_or_connect(&coordinators.cluster, coordinator).await;
+    let connection =
+        coordinators.txn_connections.get_or_connect(&coordinators.cluster, coordinator).await;
     let connection = connection.map_err(|why| report_no_answer(coordinator, &why))?;
     let version = connection.version_of::<AddPartitionsToTxnRequest>();
     let version = version.map_err(|why| report_no_answer(coordinator, &why))?;

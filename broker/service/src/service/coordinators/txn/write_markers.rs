@@ -48,8 +48,12 @@ pub(crate) async fn write_markers(
             for (p, &partition_index) in topic.partition_indexes.iter().enumerate() {
                 let at = TopicPartition::new(&topic.name, partition_index);
                 let mut error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-                let is_known =
-                    coordinators.cluster.metadata.load().partition(&topic.name, partition_index).is_some();
+                let is_known = coordinators
+                    .cluster
+                    .metadata
+                    .load()
+                    .partition(&topic.name, partition_index)
+                    .is_some();
                 match (&batch, coordinators.groups.get()) {
                     _ if !is_known => {}
                     (Err(_), _) => error_code = ErrorCode::UNKNOWN_SERVER_ERROR,
@@ -122,7 +126,9 @@ pub(super) fn try_append_marker(
 ) -> bool {
     let image = coordinators.cluster.metadata.load();
     let known = image.partition(&partition.topic, partition.partition);
-    if known.is_none_or(|known| known.leader != coordinators.cluster.id) || &*partition.topic == OFFSETS_TOPIC {
+    if known.is_none_or(|known| known.leader != coordinators.cluster.id)
+        || &*partition.topic == OFFSETS_TOPIC
+    {
         return false;
     }
 
@@ -147,7 +153,9 @@ pub(super) fn try_append_marker(
 }
 
 fn commit_timeout(coordinators: &Coordinators) -> Duration {
-    Duration::from_millis(u64::try_from(coordinators.settings.config().request_timeout_ms).unwrap_or(0))
+    Duration::from_millis(
+        u64::try_from(coordinators.settings.config().request_timeout_ms).unwrap_or(0),
+    )
 }
 
 /// Java's coordinators throw at a code that they do not expect, and the transaction stays pending for ever. They send the

@@ -72,7 +72,12 @@ enum Unanswered {
 }
 
 /// Once, before leaders have followers. Within a tokio runtime.
-pub fn start(leadership: &Leadership, cluster: Arc<ClusterView>, shards: Shards, metrics: Arc<Metrics>) {
+pub fn start(
+    leadership: &Leadership,
+    cluster: Arc<ClusterView>,
+    shards: Shards,
+    metrics: Arc<Metrics>,
+) {
     if let Some(events) = shards.take_isr_events() {
         let sender = IsrSender {
             lease: leadership.lease.clone(),
@@ -204,10 +209,9 @@ impl IsrSender {
             .iter()
             .zip(answers)
             .map(|(one, answer)| (one.partition.clone(), (one.proposal.clone(), answer)));
-        let outcomes =
-            self.shards.run_on_each(items.collect(), |hosted, (proposal, answer)| {
-                Ok(hosted.on_isr_answer(&proposal, answer))
-            });
+        let outcomes = self.shards.run_on_each(items.collect(), |hosted, (proposal, answer)| {
+            Ok(hosted.on_isr_answer(&proposal, answer))
+        });
         let outcomes = outcomes.await.unwrap_or_default();
 
         let mut again = Vec::new();
@@ -237,8 +241,7 @@ impl IsrSender {
                 IsrChangeResult::Late => {}
                 IsrChangeResult::Refused => {
                     meters.failed_updates.add(1);
-                    self.lease
-                        .with(|lease, _| lease.on_isr_refused(&partition, &proposal.change));
+                    self.lease.with(|lease, _| lease.on_isr_refused(&partition, &proposal.change));
                 }
                 IsrChangeResult::Unknown => meters.failed_updates.add(1),
                 IsrChangeResult::Again(proposal) => {

@@ -72,7 +72,8 @@ impl CopyChecker {
             return Some(dirs.into_iter().map(|(_, status)| status).collect());
         }
 
-        let connection = self.connections.get_or_connect(&self.recovery.cluster, id.get()).await.ok()?;
+        let connection =
+            self.connections.get_or_connect(&self.recovery.cluster, id.get()).await.ok()?;
         let has_tags =
             connection.version_of::<DescribeLogDirsRequest>().is_ok_and(|version| version >= 2);
         if !has_tags {

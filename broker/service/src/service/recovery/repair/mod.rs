@@ -158,7 +158,8 @@ impl LongRepairs {
             let begun = Instant::now();
             let peers = peer_states(&recovery, &partition);
 
-            let mut sources = RepairSources::new(BrokerId(recovery.cluster.id), recovery.cluster.clone());
+            let mut sources =
+                RepairSources::new(BrokerId(recovery.cluster.id), recovery.cluster.clone());
             let mut healer = Healer {
                 recovery: &recovery,
                 partition: &partition,
@@ -181,7 +182,8 @@ async fn run(recovery: Arc<Recovery>) {
     let turns = Arc::new(Semaphore::new(MAX_LONG_REPAIRS));
     let mut long = LongRepairs { partitions: BTreeSet::new(), tasks: JoinSet::new(), turns };
     loop {
-        let mut sources = RepairSources::new(BrokerId(recovery.cluster.id), recovery.cluster.clone());
+        let mut sources =
+            RepairSources::new(BrokerId(recovery.cluster.id), recovery.cluster.clone());
         let mut former = std::mem::take(&mut retries);
         for (partition, has_new_work) in board.take_partitions() {
             let last = if has_new_work { None } else { former.remove(&partition) };

@@ -6,7 +6,7 @@ use proto_page::Page;
 use proto_page::chart::{Chart, Unit};
 use proto_page::curves::{Curves, Growth, Measure, STEP_MS, per_second};
 
-use crate::net::Net;
+use crate::admin::AdminState;
 
 /// Title, unit and lines of each chart.
 type Layout = (&'static str, Unit, &'static [(&'static str, Measure)]);
@@ -22,13 +22,13 @@ const CHARTS: [Layout; 4] = [
     ("Free disk", Unit::Bytes, &[("this server", Measure::FreeDisk)]),
 ];
 
-fn uptime_ms(net: &Net) -> u64 {
-    net.core.now().mono_us / 1000
+fn uptime_ms(admin: &AdminState) -> u64 {
+    admin.core.now().mono_us / 1000
 }
 
 /// Returns `None` while the server has no role.
-fn counters(net: &Net) -> Option<[u64; 6]> {
-    net.core.with_server(|server| {
+fn counters(admin: &AdminState) -> Option<[u64; 6]> {
+    admin.core.with_server(|server| {
         let stats = server.stats();
         let reads = stats.read_latency.summary();
         let writes = stats.update_latency.summary();
@@ -44,21 +44,21 @@ fn counters(net: &Net) -> Option<[u64; 6]> {
 }
 
 /// Never returns.
-pub(super) async fn record(curves: &Curves, net: &Net) {
+pub(super) async fn record(curves: &Curves, admin: &AdminState) {
     let mut growth = Growth::default();
-    let mut last_ms = uptime_ms(net);
+    let mut last_ms = uptime_ms(admin);
     loop {
         tokio::time::sleep(Duration::from_millis(STEP_MS - last_ms % STEP_MS)).await;
-        let now_ms = uptime_ms(net);
+        let now_ms = uptime_ms(admin);
         let step = (now_ms / STEP_MS).max(last_ms / STEP_MS + 1);
         let elapsed_ms = now_ms.saturating_sub(std::mem::replace(&mut last_ms, now_ms));
         let record = |measure, value: Option<f32>| {
             curves.record(step, measure, value.map(|value| ("", value)));
         };
-        let (free, shortage) = net.log.disk_space();
+        let (free, shortage) = admin.log.disk_space();
         record(Measure::FreeDisk, (free > 0 || shortage.is_some()).then_some(free as f32));
 
-        let counters = counters(net).map(|counters| (Box::from(""), counters));
+        let counters = counters(admin).map(|counters| (Box::from(""), counters));
         for (_, grown) in growth.advance(counters.into_iter().collect()) {
             let [reads, writes, received, sent, read_us, write_us] = grown;
             let rate = |amount| Some(per_second(amount, elapsed_ms));
@@ -74,8 +74,8 @@ pub(super) async fn record(curves: &Curves, net: &Net) {
     }
 }
 
-pub(super) fn add_charts(curves: &Curves, net: &Net, page: &mut Page) {
-    let step = uptime_ms(net) / STEP_MS;
+pub(super) fn add_charts(curves: &Curves, admin: &AdminState, page: &mut Page) {
+    let step = uptime_ms(admin) / STEP_MS;
     let line = |(name, measure): &(&str, Measure)| {
         Some(((*name).to_owned(), curves.read(step, *measure, "")?.values))
     };

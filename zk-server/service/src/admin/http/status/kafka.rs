@@ -12,8 +12,8 @@ use proto_status::cluster::{Broker, BrokerState, Cluster, Partition, Server, Sta
 use serde_json::Value;
 
 use super::tree::PublicTree;
+use crate::admin::AdminState;
 use crate::ids::SessionId;
-use crate::net::Net;
 use crate::tree::nodes::{NodeId, ROOT};
 
 /// Children of the root that are searched for a cluster.
@@ -61,7 +61,7 @@ impl Kafka {
 
     /// Marks the registered brokers that take no connection. Only those next to a lost server are tried: a registration
     /// outlasts its machine by a session timeout.
-    pub(super) async fn mark_silent_brokers(&mut self, net: &Net, servers: &[Server]) {
+    pub(super) async fn mark_silent_brokers(&mut self, admin: &AdminState, servers: &[Server]) {
         let mut probes = Vec::new();
         for (id, broker) in &mut self.cluster.brokers {
             let Some(((host, port), registration)) =
@@ -82,7 +82,7 @@ impl Kafka {
                 if !is_listening(&host, port).await {
                     broker.state = BrokerState::Silent;
                     broker.since_ms = None;
-                    broker.failover_ms = registration.find_failover_ms(net);
+                    broker.failover_ms = registration.find_failover_ms(admin);
                 }
             });
         }
@@ -102,8 +102,8 @@ impl Kafka {
 }
 
 impl Registration {
-    fn find_failover_ms(&self, net: &Net) -> Option<u64> {
-        let session_ms = net
+    fn find_failover_ms(&self, admin: &AdminState) -> Option<u64> {
+        let session_ms = admin
             .core
             .with_server(|server| server.database().sessions().get(&self.session).copied())??;
         Some(compute_failover_ms(session_ms.try_into().ok()?, self.lease_ms))

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use proto_status::tool::ConfigFile;
 
+use crate::admin::AdminState;
 use crate::config::QuorumServer;
-use crate::net::Net;
 
 pub(super) struct Membership {
     /// the absolute path of `zoo.cfg`
@@ -18,8 +18,8 @@ pub(super) struct Membership {
 
 impl Membership {
     /// Returns `None` if the next start is standalone too.
-    pub(super) async fn read(net: &Net) -> Option<Self> {
-        let file = net.config_file.clone()?;
+    pub(super) async fn read(admin: &AdminState) -> Option<Self> {
+        let file = admin.config_file.clone()?;
         tokio::task::spawn_blocking(move || Self::read_file(&file)).await.ok()?
     }
 

@@ -26,7 +26,7 @@ use proto_status::cluster::outage;
 use proto_status::findings::{Rule, certificates, notifications};
 use proto_status::http::{Request, Response};
 
-use crate::net::Net;
+use crate::admin::AdminState;
 use kafka::{Addresses, Kafka};
 use servers::Servers;
 use tree::PublicTree;
@@ -56,16 +56,16 @@ pub(super) struct StatusPage {
 }
 
 impl StatusPage {
-    pub(super) fn new(net: &Net, is_https: bool) -> Self {
-        let config = &net.config;
+    pub(super) fn new(admin: &AdminState, is_https: bool) -> Self {
+        let config = &admin.config;
         let name = match config.server_id {
             Some(id) if config.members.distributed => format!("server {id}"),
             _ => "server".to_owned(),
         };
-        let client_ports = [net.bound.get(), net.secure_bound.get()];
+        let client_ports = [admin.ports.bound.get(), admin.ports.secure_bound.get()];
         let address = Address {
             service: "ZooKeeper".to_owned(),
-            port: net.admin_port.unwrap_or(0),
+            port: admin.port.unwrap_or(0),
             is_https,
             client_ports: client_ports.into_iter().flatten().collect(),
         };
@@ -89,9 +89,9 @@ impl StatusPage {
     }
 
     /// Never returns, unless the page is off.
-    pub(super) async fn record_curves(&self, net: &Net) {
-        if net.config.admin.status != Audience::Off {
-            charts::record(&self.curves, net).await;
+    pub(super) async fn record_curves(&self, admin: &AdminState) {
+        if admin.config.admin.status != Audience::Off {
+            charts::record(&self.curves, admin).await;
         }
     }
 
@@ -100,22 +100,22 @@ impl StatusPage {
         self.site.route(request)
     }
 
-    pub(super) async fn answer(&self, route: Route, net: &Net) -> Response {
+    pub(super) async fn answer(&self, route: Route, admin: &AdminState) -> Response {
         match route {
             Route::Done(response) => response,
-            Route::Why(question) => reasons::respond(net, &question).await,
-            Route::Page(query) => self.site.respond(&query, self.page(&query, net).await),
+            Route::Why(question) => reasons::respond(admin, &question).await,
+            Route::Page(query) => self.site.respond(&query, self.page(&query, admin).await),
         }
     }
 
-    async fn page(&self, query: &Query, net: &Net) -> Page {
+    async fn page(&self, query: &Query, admin: &AdminState) -> Page {
         match &query.subject {
-            Subject::Overview => self.overview_page(query, net).await,
+            Subject::Overview => self.overview_page(query, admin).await,
             Subject::Znode(path) => {
-                let mut page = znodes::znode_page(query, net, path).await;
+                let mut page = znodes::znode_page(query, admin, path).await;
                 // The search reads the transaction log.
                 if page.is_missing || query.table.as_deref() == Some("history") {
-                    reasons::add_history(query, &mut page, net, &self.answers, ("znode", path))
+                    reasons::add_history(query, &mut page, admin, &self.answers, ("znode", path))
                         .await;
                 }
                 page
@@ -125,19 +125,20 @@ impl StatusPage {
                 Page::missing("Kafka".to_owned(), note)
             }
             Subject::Largest => {
-                let largest = self.largest.get(PublicTree::read(net, znodes::Largest::find)).await;
-                znodes::largest_page(query, net, (*largest).as_ref())
+                let largest =
+                    self.largest.get(PublicTree::read(admin, znodes::Largest::find)).await;
+                znodes::largest_page(query, admin, (*largest).as_ref())
             }
-            Subject::Broker(id) => match &*self.cached_kafka(net).await {
+            Subject::Broker(id) => match &*self.cached_kafka(admin).await {
                 Some(kafka) => {
-                    let servers = self.servers.get(Servers::query_all(net)).await;
+                    let servers = self.servers.get(Servers::query_all(admin)).await;
                     let mut page = broker_page(&kafka.cluster, query, id, &servers.all);
-                    self.explain_brokers(&mut page, net, kafka).await;
+                    self.explain_brokers(&mut page, admin, kafka).await;
                     page
                 }
                 None => Page::missing(format!("Broker {id}"), NO_KAFKA),
             },
-            Subject::Topic(name) => match &*self.cached_kafka(net).await {
+            Subject::Topic(name) => match &*self.cached_kafka(admin).await {
                 Some(kafka) => {
                     let mut page = topic_page(&kafka.cluster, query, name, &|_| [None; 3]);
                     let tabs = [
@@ -163,17 +164,17 @@ impl StatusPage {
             }
             Subject::Session(id) => {
                 let mut page = Page::titled(format!("Session {id}"));
-                reasons::add_history(query, &mut page, net, &self.answers, ("session", id)).await;
+                reasons::add_history(query, &mut page, admin, &self.answers, ("session", id)).await;
                 page
             }
         }
     }
 
-    async fn cached_kafka(&self, net: &Net) -> Arc<Option<Kafka>> {
+    async fn cached_kafka(&self, admin: &AdminState) -> Arc<Option<Kafka>> {
         let read = async {
-            let servers = self.servers.get(Servers::query_all(net)).await;
-            let mut kafka = PublicTree::read(net, Kafka::find).await??;
-            kafka.mark_silent_brokers(net, &servers.all).await;
+            let servers = self.servers.get(Servers::query_all(admin)).await;
+            let mut kafka = PublicTree::read(admin, Kafka::find).await??;
+            kafka.mark_silent_brokers(admin, &servers.all).await;
             kafka.cluster.runner = self.site.runner(Service::Kafka).clone();
             let known = self.broker_addresses.lock();
             kafka.sync_addresses(&mut known.unwrap_or_else(PoisonError::into_inner));
@@ -182,17 +183,17 @@ impl StatusPage {
         self.kafka.get(read).await
     }
 
-    async fn explain_brokers(&self, page: &mut Page, net: &Net, kafka: &Kafka) {
+    async fn explain_brokers(&self, page: &mut Page, admin: &AdminState, kafka: &Kafka) {
         for finding in &mut page.findings {
             if finding.rule == Rule::BrokerDown {
-                reasons::explain_broker(finding, net, &self.answers, kafka).await;
+                reasons::explain_broker(finding, admin, &self.answers, kafka).await;
             }
         }
     }
 
-    async fn overview_page(&self, query: &Query, net: &Net) -> Page {
-        let servers = self.servers.get(Servers::query_all(net)).await;
-        let kafka = self.cached_kafka(net).await;
+    async fn overview_page(&self, query: &Query, admin: &AdminState) -> Page {
+        let servers = self.servers.get(Servers::query_all(admin)).await;
+        let kafka = self.cached_kafka(admin).await;
         let mut page = Page::default();
         let mut summary = servers.summary();
         page.findings = servers.findings(self.site.runner(Service::ZooKeeper));
@@ -203,16 +204,16 @@ impl StatusPage {
         }
 
         page.add(ensemble::server_table(query, &servers.all));
-        add_own_state(net, &mut page);
+        add_own_state(admin, &mut page);
         if query.shows_curves() {
-            charts::add_charts(&self.curves, net, &mut page);
+            charts::add_charts(&self.curves, admin, &mut page);
         }
 
         if let Some(kafka) = &*kafka {
             let Kafka { chroot, cluster, .. } = kafka;
             summary = format!("{summary} {}", cluster.summary());
             add_brokers(cluster, query, &servers.all, &mut page);
-            self.explain_brokers(&mut page, net, kafka).await;
+            self.explain_brokers(&mut page, admin, kafka).await;
             page.add(unhealthy_table(cluster, query));
             page.add(topic_table(cluster, query, &Contents::new()));
             if !chroot.is_empty() {
@@ -231,20 +232,20 @@ impl StatusPage {
 }
 
 /// Adds the facts and findings about this server alone.
-fn add_own_state(net: &Net, page: &mut Page) {
-    let counts = net.core.with_server(|server| {
+fn add_own_state(admin: &AdminState, page: &mut Page) {
+    let counts = admin.core.with_server(|server| {
         let znodes = server.database().tree().node_count();
         [znodes, server.session_count(), server.watch_count()].map(Cell::count)
     });
     page.facts
         .extend(["Znodes", "Sessions", "Watches"].into_iter().zip(counts.into_iter().flatten()));
 
-    let syncs = net.log.metrics().fsync_ms.clone();
+    let syncs = admin.log.metrics().fsync_ms.clone();
     if syncs.count() > 0 {
         page.facts.push(("Sync time", Cell::Text(format!("{:.1} ms", syncs.avg()))));
     }
 
-    let (free, shortage) = net.log.disk_space();
+    let (free, shortage) = admin.log.disk_space();
     if free > 0 || shortage.is_some() {
         page.facts.push(("Disk free", Cell::Bytes(free)));
     }
@@ -258,16 +259,16 @@ fn add_own_state(net: &Net, page: &mut Page) {
     page.add_last_backup();
     page.findings.extend(notifications::own_finding());
 
-    let scrub = net.scrub.report();
+    let scrub = admin.scrub.report();
     page.facts.extend(scrub.last_pass_ms.map(|ms| ("Last scrub", Cell::Time(ms))));
-    let folders = crate::threads::scrub::describe_folders(&net.config);
+    let folders = crate::threads::scrub::describe_folders(&admin.config);
     page.findings.extend(scrub.findings(&folders, proto_runtime::process::clock::now_ms()));
 
-    let days = net.secure.as_ref().and_then(|secure| secure.days_left());
+    let days = admin.ports.secure.as_ref().and_then(|secure| secure.days_left());
     let for_servers =
-        net.core.ensemble().and_then(|ensemble| ensemble.quorum.certificate_days_left());
+        admin.core.ensemble().and_then(|ensemble| ensemble.quorum.certificate_days_left());
     let days = days.into_iter().chain(for_servers).min();
     page.findings.extend(certificates::own_finding(days, "zkServer.sh --check"));
-    let clients = net.secure.iter().flat_map(|secure| secure.client_days_left());
+    let clients = admin.ports.secure.iter().flat_map(|secure| secure.client_days_left());
     page.findings.extend(certificates::client_finding(clients.collect(), ""));
 }

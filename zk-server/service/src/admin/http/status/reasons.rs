@@ -9,27 +9,27 @@ use proto_status::http::Response;
 
 use super::kafka::Kafka;
 use super::tree::PublicTree;
+use crate::admin::AdminState;
 use crate::ids::SessionId;
-use crate::net::Net;
 use crate::threads::why;
 
 /// Answers `GET /why`.
-pub(super) async fn respond(net: &Net, question: &Question) -> Response {
+pub(super) async fn respond(admin: &AdminState, question: &Question) -> Response {
     match question {
-        Question::Znode(path) if !is_public(net, path) => {
+        Question::Znode(path) if !is_public(admin, path) => {
             Site::forbidden("Not every client may read this znode: run zkWhy.sh on this machine.\n")
         }
-        _ => Site::why_response(&why::answer(net, question).await),
+        _ => Site::why_response(&why::answer(&admin.core, &admin.config, question).await),
     }
 }
 
 /// Whether `world` may read a znode, or the nearest existing one above it.
-fn is_public(net: &Net, path: &str) -> bool {
-    let is_readable = net.core.with_server(|server| {
+fn is_public(admin: &AdminState, path: &str) -> bool {
+    let is_readable = admin.core.with_server(|server| {
         let parents = path.rmatch_indices('/').map(|(at, _)| &path[..at]);
         let mut paths = std::iter::once(path).chain(parents);
         let nearest = paths.find_map(|path| server.database().tree().find(path))?;
-        Some(PublicTree::from_server(net, server)?.node(nearest).is_some())
+        Some(PublicTree::from_server(admin, server)?.node(nearest).is_some())
     });
     is_readable.flatten() == Some(true)
 }
@@ -38,7 +38,7 @@ fn is_public(net: &Net, path: &str) -> bool {
 pub(super) async fn add_history(
     query: &Query,
     page: &mut Page,
-    net: &Net,
+    admin: &AdminState,
     answers: &Answers,
     pair: (&str, &str),
 ) {
@@ -47,17 +47,18 @@ pub(super) async fn add_history(
         Err(mistake) => return page.notes.push(format!("{mistake}.")),
     };
     let version = match &question {
-        Question::Znode(path) if !is_public(net, path) => return,
+        Question::Znode(path) if !is_public(admin, path) => return,
         Question::Znode(_) => page.is_missing.into(),
         Question::Session(id) => {
-            let is_open = net
+            let is_open = admin
                 .core
                 .with_server(|server| server.database().sessions().contains_key(&SessionId(*id)));
             is_open.unwrap_or(false).into()
         }
         _ => 0,
     };
-    let answer = answers.get(&question, version, why::answer(net, &question)).await;
+    let answer =
+        answers.get(&question, version, why::answer(&admin.core, &admin.config, &question)).await;
     events::add_answer(query, page, &answer);
 }
 
@@ -84,12 +85,14 @@ pub(super) fn explain_server(finding: &mut Finding, recent: &[Entry], servers: &
 /// Adds to the finding about a broker that is down the end of its registration.
 pub(super) async fn explain_broker(
     finding: &mut Finding,
-    net: &Net,
+    admin: &AdminState,
     answers: &Answers,
     kafka: &Kafka,
 ) {
     let question = Question::Znode(format!("{}/brokers/ids/{}", kafka.chroot, finding.about));
-    let answer = answers.get(&question, kafka.brokers_zxid, why::answer(net, &question)).await;
+    let answer = answers
+        .get(&question, kafka.brokers_zxid, why::answer(&admin.core, &admin.config, &question))
+        .await;
     let newest = |kind| answer.events.iter().rfind(|entry| entry.kind == kind);
     if let Some(deletion) = newest(Kind::Znode) {
         finding.since_ms = Some(deletion.at_ms);

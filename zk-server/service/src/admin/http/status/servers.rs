@@ -13,11 +13,11 @@ use proto_status::findings::standalone::{Cure, is_split, standalone_finding};
 use proto_status::findings::{Finding, Rule};
 
 use super::membership::Membership;
+use crate::admin::AdminState;
 use crate::admin::monitor::ServerStats;
 use crate::config::QuorumServer;
 use crate::election::links::Contact;
 use crate::ids::ServerId;
-use crate::net::Net;
 use crate::net::election::PortState;
 use crate::peer::PeerStatus;
 use crate::quorum::View;
@@ -38,21 +38,21 @@ struct Outsider {
 }
 
 impl Outsider {
-    async fn find(net: &Net, own: &Server) -> Option<Self> {
+    async fn find(admin: &AdminState, own: &Server) -> Option<Self> {
         if own.state != State::Standalone {
             return None;
         }
 
-        let Membership { path, own_id, listed } = Membership::read(net).await?;
+        let Membership { path, own_id, listed } = Membership::read(admin).await?;
         let to_server = |line: &QuorumServer| Server {
             id: Some(line.id),
-            client: client_address(line, line.client.as_ref(), net.bound.get(), &listed),
+            client: client_address(line, line.client.as_ref(), admin.ports.bound.get(), &listed),
             ..Server::default()
         };
         let others = listed.iter().filter(|line| Some(line.id) != own_id);
         let mut others: Vec<Server> = others.map(to_server).collect();
         query_servers(&mut others, None).await;
-        query_secure_ports(net, &listed, &mut others).await;
+        query_secure_ports(admin, &listed, &mut others).await;
 
         // Without `myid`, this server is among those that have answered.
         others.retain(|server| own_id.is_some() || server.state != State::Standalone);
@@ -66,10 +66,10 @@ impl Outsider {
 }
 
 impl Servers {
-    pub(super) async fn query_all(net: &Net) -> Self {
-        let own = own_state(net);
-        let Some(view) = net.core.peer_status().map(|peer| peer.active) else {
-            let outsider = Outsider::find(net, &own).await;
+    pub(super) async fn query_all(admin: &AdminState) -> Self {
+        let own = own_state(admin);
+        let Some(view) = admin.core.peer_status().map(|peer| peer.active) else {
+            let outsider = Outsider::find(admin, &own).await;
             return Self { all: vec![own], view: None, outsider };
         };
 
@@ -77,13 +77,18 @@ impl Servers {
         let server = |line: &QuorumServer| {
             let id = Some(line.id);
             let host = host_of(line).to_owned();
-            if id == net.config.server_id {
+            if id == admin.config.server_id {
                 Server { id, host, ..own.clone() }
             } else {
                 Server {
                     id,
                     host,
-                    client: client_address(line, line.client.as_ref(), net.bound.get(), listed),
+                    client: client_address(
+                        line,
+                        line.client.as_ref(),
+                        admin.ports.bound.get(),
+                        listed,
+                    ),
                     ..Server::default()
                 }
             }
@@ -92,9 +97,9 @@ impl Servers {
         let mut all: Vec<Server> = listed.iter().map(server).collect();
         all.sort_by_key(|server| server.id);
         query_servers(&mut all, None).await;
-        query_secure_ports(net, listed, &mut all).await;
-        fill_from_own_view(net, &mut all);
-        check_missing(net, &mut all).await;
+        query_secure_ports(admin, listed, &mut all).await;
+        fill_from_own_view(admin, &mut all);
+        check_missing(admin, &mut all).await;
         Self { all, view: Some(view), outsider: None }
     }
 
@@ -170,13 +175,13 @@ impl Servers {
     }
 }
 
-fn own_state(net: &Net) -> Server {
+fn own_state(admin: &AdminState) -> Server {
     let host = proto_runtime::net::names::host_name();
-    if net.core.with_server(|_| ()).is_none() {
+    if admin.core.with_server(|_| ()).is_none() {
         return Server { host, state: State::NotServing, ..Server::default() };
     }
 
-    let stats = ServerStats::collect(net);
+    let stats = ServerStats::collect(admin);
     Server {
         host,
         state: State::from_mode(stats.mode.name()),
@@ -212,8 +217,8 @@ fn client_address(
 
 /// Asks the servers that have not answered again, with TLS and this server's certificate, as the doctor does. A secured
 /// member opens its other port only to its own machine, and its connection for elections stays open while it hangs.
-async fn query_secure_ports(net: &Net, listed: &[QuorumServer], all: &mut [Server]) {
-    let Some(own_port) = net.secure_bound.get() else {
+async fn query_secure_ports(admin: &AdminState, listed: &[QuorumServer], all: &mut [Server]) {
+    let Some(own_port) = admin.ports.secure_bound.get() else {
         return;
     };
 
@@ -229,7 +234,7 @@ async fn query_secure_ports(net: &Net, listed: &[QuorumServer], all: &mut [Serve
     }
 
     // The connector reads and decrypts the stores.
-    let settings = Settings { checks_names: false, ..net.config.tls.settings.clone() };
+    let settings = Settings { checks_names: false, ..admin.config.tls.settings.clone() };
     let connector =
         tokio::task::spawn_blocking(|| Connector::new("the status page", settings).ok());
     let Ok(Some(connector)) = connector.await else {
@@ -248,11 +253,11 @@ async fn query_secure_ports(net: &Net, listed: &[QuorumServer], all: &mut [Serve
 }
 
 /// Replaces the states that `srvr` has not shown.
-fn fill_from_own_view(net: &Net, all: &mut [Server]) {
-    let known = net
+fn fill_from_own_view(admin: &AdminState, all: &mut [Server]) {
+    let known = admin
         .core
         .with_peer(|peer| (peer.status(), peer.leader().map(|leader| leader.status().learners)));
-    let (Some((peer, learners)), Some(ensemble)) = (known, net.core.ensemble()) else {
+    let (Some((peer, learners)), Some(ensemble)) = (known, admin.core.ensemble()) else {
         return;
     };
 
@@ -266,10 +271,10 @@ fn fill_from_own_view(net: &Net, all: &mut [Server]) {
         reaches_client_ports: all
             .iter()
             .any(|server| server.client.is_some() && server.state != State::Down),
-        has_observer_masters: net.config.ensemble.observer_port.is_some(),
+        has_observer_masters: admin.config.ensemble.observer_port.is_some(),
     };
 
-    let now = net.core.now();
+    let now = admin.core.now();
     let wall_ms = |mono_us: u64| {
         now.wall_ms - i64::try_from(now.mono_us.saturating_sub(mono_us) / 1000).unwrap_or(0)
     };
@@ -283,15 +288,15 @@ fn fill_from_own_view(net: &Net, all: &mut [Server]) {
 }
 
 /// Corrects the servers that seem down although they run, and finds the reason why a running one has no connection.
-async fn check_missing(net: &Net, all: &mut [Server]) {
-    let Some(ensemble) = net.core.ensemble() else {
+async fn check_missing(admin: &AdminState, all: &mut [Server]) {
+    let Some(ensemble) = admin.core.ensemble() else {
         return;
     };
 
     let contacts = ensemble.election.contacts();
     let has_leader = all.iter().any(|server| server.state == State::Leader);
     let is_led_here =
-        all.iter().any(|one| one.state == State::Leader && one.id == net.config.server_id);
+        all.iter().any(|one| one.state == State::Leader && one.id == admin.config.server_id);
     let mut checks = Vec::new();
     for server in all.iter_mut() {
         let contact = contacts.iter().find(|one| Some(one.server.0) == server.id);

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use proto::zk::acl::perms;
 
+use crate::admin::AdminState;
 use crate::core::Server;
-use crate::net::Net;
 use crate::tree::acls::{AclList, OPEN};
 use crate::tree::nodes::{Arena, Node, NodeId};
 
@@ -19,15 +19,15 @@ pub(super) struct PublicTree {
 }
 
 /// Whether every client must authenticate before it reads a znode. `world` then means the clients that have.
-pub(super) fn needs_login(net: &Net) -> bool {
-    net.config.access.enforced || net.bound.get().is_none()
+pub(super) fn needs_login(admin: &AdminState) -> bool {
+    admin.config.access.enforced || admin.ports.bound.get().is_none()
 }
 
 impl PublicTree {
     /// Returns `None` if no znode is public.
-    pub(super) fn from_server(net: &Net, server: &Server) -> Option<Self> {
+    pub(super) fn from_server(admin: &AdminState, server: &Server) -> Option<Self> {
         let tree = server.database().tree();
-        (!needs_login(net)).then(|| Self {
+        (!needs_login(admin)).then(|| Self {
             arena: tree.arena().clone(),
             acls: tree.acls().snapshot_lists(),
             is_all_readable: server.settings().providers.skip_acl,
@@ -35,8 +35,11 @@ impl PublicTree {
     }
 
     /// Runs `work` on a thread that serves no clients. Returns `None` if no znode is public, or no server runs.
-    pub(super) async fn read<T: Send + 'static>(net: &Net, work: fn(&Self) -> T) -> Option<T> {
-        let tree = net.core.with_server(|server| Self::from_server(net, server)).flatten()?;
+    pub(super) async fn read<T: Send + 'static>(
+        admin: &AdminState,
+        work: fn(&Self) -> T,
+    ) -> Option<T> {
+        let tree = admin.core.with_server(|server| Self::from_server(admin, server)).flatten()?;
         tokio::task::spawn_blocking(move || work(&tree)).await.ok()
     }
 

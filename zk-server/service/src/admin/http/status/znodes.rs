@@ -11,8 +11,8 @@ use proto_runtime::format::text::format_size;
 
 use super::branches;
 use super::tree::{PublicTree, needs_login};
+use crate::admin::AdminState;
 use crate::auth::acl::format_permissions;
-use crate::net::Net;
 use crate::tree::acls::AclList;
 use crate::tree::ephemeral::EphemeralType;
 use crate::tree::nodes::{NodeId, ROOT};
@@ -32,8 +32,8 @@ pub(super) fn link_cell(text: &str, path: &str) -> Cell {
 }
 
 /// The reason why the page shows no znode at all.
-fn unavailable_page(net: &Net, title: &str) -> Page {
-    let note = if needs_login(net) {
+fn unavailable_page(admin: &AdminState, title: &str) -> Page {
+    let note = if needs_login(admin) {
         "Clients of this server must authenticate, so the page shows no znodes."
     } else {
         "This server serves no znodes until it has a leader."
@@ -51,12 +51,12 @@ struct Found {
     acl: Arc<AclList>,
 }
 
-pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
+pub(super) async fn znode_page(query: &Query, admin: &AdminState, path: &str) -> Page {
     let path = match path.trim_end_matches('/') {
         "" => "/",
         path => path,
     };
-    let found = net.core.with_server(|server| {
+    let found = admin.core.with_server(|server| {
         let tree = server.database().tree();
         let found = tree.find(path).map(|id| {
             let node = tree.node(id);
@@ -67,11 +67,11 @@ pub(super) async fn znode_page(query: &Query, net: &Net, path: &str) -> Page {
                 acl: tree.acls().get(node.acl),
             }
         });
-        Some((PublicTree::from_server(net, server)?, found))
+        Some((PublicTree::from_server(admin, server)?, found))
     });
 
     let mut page = match found.flatten() {
-        None => unavailable_page(net, path),
+        None => unavailable_page(admin, path),
         Some((_, None)) => Page::missing(path.to_owned(), "This znode does not exist."),
         Some((tree, Some(found))) => {
             let query = query.clone();
@@ -246,10 +246,10 @@ impl Largest {
     }
 }
 
-pub(super) fn largest_page(query: &Query, net: &Net, largest: Option<&Largest>) -> Page {
+pub(super) fn largest_page(query: &Query, admin: &AdminState, largest: Option<&Largest>) -> Page {
     let title = "Largest znodes";
     let Some(Largest([by_size, by_children])) = largest else {
-        return unavailable_page(net, title);
+        return unavailable_page(admin, title);
     };
 
     let mut page = Page::titled(title.to_owned());

@@ -1,6 +1,7 @@
 //! Start and stop of a server, alone (Java: `ZooKeeperServerMain.runFromConfig`) or a member of an
 //! ensemble (`QuorumPeerMain.runFromConfig`): files, core, log thread, ports, timers, in the order in
 //! which each needs the one before.
+#![allow(clippy::disallowed_methods, reason = "a driver: starts the tasks and the threads")]
 
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -13,37 +14,32 @@ use proto_runtime::net::listen::{self, Listener, OwnHosts};
 use proto_runtime::process::limits::Descriptors;
 use tokio::time::MissedTickBehavior;
 
-use super::clock::{self, Clock};
-use super::core::Core;
-use super::disk_watchdog;
-use super::events;
-use super::kerberos;
-use super::log::{LogQueue, LogSettings, LogThread, Purges};
-use super::member;
-use super::overview;
-use super::prepare::{self, RestoredState, unexpected_error};
-use super::scrub::{self, ScrubState};
-use super::trim;
-use crate::admin::{four_letter, http, monitor};
+use crate::admin::snapshot_rate_limit::SnapshotRateLimit;
+use crate::admin::{AdminState, four_letter, http, monitor, overview};
+use crate::clients::{Clients, listener, voter_port};
+use crate::clock::{self, Clock};
 use crate::config::{Config, DynamicFiles};
 use crate::core::Server;
 use crate::core::io::Input;
 use crate::ids::ServerId;
 use crate::net::admission::Admission;
 use crate::net::secure::{PortProtocols, Secure};
-use crate::net::turns::Turns;
-use crate::net::voter::{self, Voter};
-use crate::net::{ClientPortBound, Net, NetCounters, WrongPort, listener, snapshot_rate_limit};
+use crate::net::voter::Voter;
+use crate::net::{ClientPortBound, ClientPorts, NetCounters};
 use crate::store::FolderLock;
 use crate::store::orders::DiskOrder;
-
-pub use super::kerberos::check_keytabs;
-pub use super::prepare::{StartError, folder_warnings};
+use crate::threads::core::Core;
+pub use crate::threads::kerberos::check_keytabs;
+use crate::threads::log::{LogQueue, LogSettings, LogThread, Purges};
+use crate::threads::prepare::{self, RestoredState, unexpected_error};
+pub use crate::threads::prepare::{StartError, folder_warnings};
+use crate::threads::scrub::{self, ScrubState};
+use crate::threads::{disk_watchdog, events, kerberos, member, trim, why};
 
 /// A server that serves.
 #[derive(Debug)]
 pub struct RunningServer {
-    net: Arc<Net>,
+    admin: Arc<AdminState>,
     log: LogThread,
     _folders: FolderLock,
 }
@@ -105,9 +101,9 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
     let secure_bound = ClientPortBound::default();
     secure_bound.set(address_of(secure_client.as_ref()));
 
-    let admin = bind_admin(&config).await;
+    let admin_port = bind_admin(&config).await;
     let queue = Arc::new(LogQueue::default());
-    super::why::open_history(&config);
+    why::open_history(&config);
     let core = if config.members.distributed {
         let queue = queue.clone();
         let descriptors = descriptors.clone();
@@ -127,7 +123,7 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
     };
 
     if let Some(voter) = &voter {
-        voter.attach_core(&core);
+        voter.attach_core(Arc::<Core>::downgrade(&core));
     }
 
     kerberos::start(&config, &core);
@@ -143,38 +139,33 @@ pub async fn start(config: Config, origin: Origin) -> Result<RunningServer, Star
 
     let log = LogThread::start(worker, core.clone(), queue.clone(), settings)
         .map_err(|error| unexpected_error(format!("cannot start the log thread: {error}")))?;
-    let net = Arc::new(Net {
-        limits: config.limits.clone(),
-        admission: Arc::new(Admission::new(
-            config.limits.max_client_cnxns,
-            config.limits.max_cnxns,
-        )),
+    let limits = &config.limits;
+    let ports = Arc::new(ClientPorts {
+        admission: Arc::new(Admission::new(limits.max_client_cnxns, limits.max_cnxns)),
         counters: NetCounters::default(),
         bound,
         secure_bound,
         secure,
-        voter,
-        admin_port: admin.as_ref().and_then(http::Port::number),
-        startup,
-        scrub: ScrubState::read(&config.data_dir),
-        open_files,
         descriptors,
+    });
+    let admin = Arc::new(AdminState {
+        port: admin_port.as_ref().and_then(http::Port::number),
+        startup,
+        scrub: Arc::new(ScrubState::read(&config.data_dir)),
+        open_files,
         trace_mask: std::sync::atomic::AtomicI64::new(DEFAULT_TRACE_MASK),
-        turns: Turns::default(),
-        wrong_port: WrongPort::default(),
         refused_words: four_letter::RefusedWords::default(),
         intake,
-        snapshot_rate_limit: snapshot_rate_limit::SnapshotRateLimit::new(
-            config.admin.rate_interval_ms,
-        ),
+        snapshot_rate_limit: SnapshotRateLimit::new(config.admin.rate_interval_ms),
         core,
         log: queue,
-        config,
+        ports,
+        config: Arc::new(config),
         initial_config: origin.text,
         config_file: origin.file,
     });
-    run(&net, clock, client, secure_client, admin).await;
-    Ok(RunningServer { net, log, _folders: folders })
+    run(&admin, voter, clock, client, secure_client, admin_port).await;
+    Ok(RunningServer { admin, log, _folders: folders })
 }
 
 /// The files that a reconfiguration writes.
@@ -206,51 +197,63 @@ const DEFAULT_TRACE_MASK: i64 = 306;
 
 /// Puts everything that listens or repeats on the runtime.
 async fn run(
-    net: &Arc<Net>,
+    admin: &Arc<AdminState>,
+    voter: Option<Arc<Voter>>,
     clock: Clock,
     client: Option<Listener>,
     secure_client: Option<Listener>,
-    admin: Option<http::Port>,
+    admin_port: Option<http::Port>,
 ) {
-    let timer = net.core.clone();
+    let timer = admin.core.clone();
     timer.feed_input(Input::Tick);
     tokio::spawn(async move { timer.run_timer().await });
     tokio::spawn(clock::log_clock_jumps(clock));
-    tokio::spawn(net.log.clone().expire_hourly());
+    tokio::spawn(admin.log.clone().expire_hourly());
     tokio::spawn(trim::trim_regularly());
-    scrub::start(net);
+    scrub::start(&Arc::new(scrub::Parts {
+        config: admin.config.clone(),
+        core: admin.core.clone(),
+        log: admin.log.clone(),
+        state: admin.scrub.clone(),
+        voter: voter.clone(),
+    }));
 
-    let files = net.clone();
+    let files = admin.clone();
     tokio::spawn(async move {
         disk_watchdog::run_watchdog(files.log.clone(), &files.config.data_log_dir).await
     });
-    tokio::spawn(serve_clients(client, net.clone()));
+
+    let limits = admin.config.limits.clone();
+    let clients =
+        Clients::new(admin.core.clone(), limits, admin.ports.clone(), admin.clone(), voter.clone());
+    let clients = Arc::new(clients);
+    tokio::spawn(serve_clients(client, clients.clone(), admin.clone(), voter));
     if let Some(listener) = secure_client {
-        tokio::spawn(listener::accept(listener, net.clone(), PortProtocols::Tls));
+        tokio::spawn(listener::accept(listener, clients, PortProtocols::Tls));
     }
-    if let Some(secure) = &net.secure {
+    if let Some(secure) = &admin.ports.secure {
         secure.watch_certificates();
     }
-    if net.core.ensemble().is_none() {
+    if admin.core.ensemble().is_none() {
         events::report_writes_begin(ServerId(0));
     }
 
-    if let Some(listener) = admin {
-        tokio::spawn(http::serve(listener, net.clone()));
+    if let Some(listener) = admin_port {
+        tokio::spawn(http::serve(listener, admin.clone()));
     }
-    if net.config.metrics.prometheus {
-        monitor::serve(net).await;
+    if admin.config.metrics.prometheus {
+        monitor::serve(admin).await;
     }
 
-    monitor::start_exporters(net);
-    let files = &net.config.files;
+    monitor::start_exporters(admin);
+    let files = &admin.config.files;
     tracing::info!("autopurge.snapRetainCount set to {}", files.retain);
     let interval = format_hours(files.purge_interval_ms);
     tracing::info!("autopurge.purgeInterval set to {interval}");
 
     if files.purge_interval_ms > 0 {
-        let log = net.log.clone();
-        tokio::spawn(purge(purge_interval(&net.config), move || log.purge()));
+        let log = admin.log.clone();
+        tokio::spawn(purge(purge_interval(&admin.config), move || log.purge()));
     } else {
         tracing::info!("Purge task is not scheduled.");
     }
@@ -262,23 +265,31 @@ fn address_of(listener: Option<&Listener>) -> Option<SocketAddr> {
 
 /// Accepts clients, and on another address once a reconfiguration gives this server one; clients that
 /// are connected stay (Java: `NIOServerCnxnFactory.reconfigure`).
-async fn serve_clients(listener: Option<Listener>, net: Arc<Net>) {
-    if let Some(voter) = net.voter.clone() {
+async fn serve_clients(
+    listener: Option<Listener>,
+    clients: Arc<Clients>,
+    admin: Arc<AdminState>,
+    voter: Option<Arc<Voter>>,
+) {
+    if let Some(voter) = voter {
         if let Some(tls) = voter.tls() {
             tls.watch_certificates();
         }
         if let Some(listener) = listener {
-            voter::port::accept(listener, net, voter).await;
+            voter_port::accept(listener, clients, voter).await;
         }
         return;
     }
 
-    let speaks =
-        if net.config.tls.on_client_port { PortProtocols::Both } else { PortProtocols::PlainText };
+    let speaks = if admin.config.tls.on_client_port {
+        PortProtocols::Both
+    } else {
+        PortProtocols::PlainText
+    };
     let accept =
-        |listener| tokio::spawn(listener::accept(listener, net.clone(), speaks)).abort_handle();
+        |listener| tokio::spawn(listener::accept(listener, clients.clone(), speaks)).abort_handle();
     let mut accepting = listener.map(accept);
-    let Some(ensemble) = net.core.ensemble() else {
+    let Some(ensemble) = admin.core.ensemble() else {
         return;
     };
 
@@ -289,13 +300,13 @@ async fn serve_clients(listener: Option<Listener>, net: Arc<Net>) {
         };
 
         // zoo.cfg may have named it before the configuration did
-        if net.bound.get() == Some(port.port) {
+        if admin.ports.bound.get() == Some(port.port) {
             continue;
         }
 
         match listener::bind(&port).await {
             Ok(listener) => {
-                net.bound.set(address_of(Some(&listener)));
+                admin.ports.bound.set(address_of(Some(&listener)));
                 if let Some(old) = accepting.replace(accept(listener)) {
                     old.abort();
                 }
@@ -307,25 +318,25 @@ async fn serve_clients(listener: Option<Listener>, net: Arc<Net>) {
 
 impl RunningServer {
     pub fn client_port(&self) -> Option<u16> {
-        self.net.bound.get()
+        self.admin.ports.bound.get()
     }
 
     pub fn secure_client_port(&self) -> Option<u16> {
-        self.net.secure_bound.get()
+        self.admin.ports.secure_bound.get()
     }
 
     /// Writes what the server is doing.
     pub fn describe(&self) -> impl Fn(&mut dyn Write) -> io::Result<()> + Send + Sync + 'static {
-        let net = Arc::downgrade(&self.net);
-        move |out| match net.upgrade() {
-            Some(net) => overview::write(&net, out),
+        let admin = Arc::downgrade(&self.admin);
+        move |out| match admin.upgrade() {
+            Some(admin) => overview::write(&admin, out),
             None => Ok(()),
         }
     }
 
     /// Stops taking requests, and returns when everything acknowledged is on disk.
     pub fn stop(self) {
-        self.net.core.close_all();
+        self.admin.core.close_all();
         self.log.stop();
         proto_status::history::close();
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
 
-use crate::threads::deferred_flush;
+use crate::net::deferred_flush;
 
 /// Interval at which a client that waits counts as alive. It is shorter than any sensible session.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(200);
@@ -17,7 +17,7 @@ const SLICE: Duration = Duration::from_millis(1);
 
 /// The clients that wait for their turn, in the order of their arrival.
 #[derive(Debug, Default)]
-pub struct Turns {
+pub(super) struct Turns {
     /// the moment at which the runtime has last done its other work
     queue: Mutex<Option<Instant>>,
     waiting: AtomicUsize,

@@ -9,14 +9,16 @@ use std::time::Duration;
 
 use proto_runtime::logging::STARTUP;
 use proto_runtime::net::listen::{self, Listener, Options};
+use proto_security::tls::{self, finish, is_tls};
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 
-use super::admission::Refusal;
-use super::secure::{self, PortProtocols};
-use super::{Net, bind, connection};
+use super::{Clients, connection};
 use crate::config::ClientPort;
+use crate::net::admission::Refusal;
+use crate::net::bind;
+use crate::net::secure::{ClientRefusal, PortProtocols};
 
 /// The system takes as much of it as it allows. Java's default, 50, makes clients that come together
 /// wait for seconds.
@@ -25,7 +27,7 @@ const BACKLOG: i32 = 4096;
 const MAX_REFUSED: usize = 64;
 
 /// Binds a port for clients. An error says what to change.
-pub async fn bind(port: &ClientPort) -> Result<Listener, String> {
+pub(crate) async fn bind(port: &ClientPort) -> Result<Listener, String> {
     let failed = |address: &str, error: &io::Error| {
         let line = port.server.map(|id| format!("server.{id}"));
         let what = match (error.kind(), &line) {
@@ -82,7 +84,7 @@ fn format_address(host: &str, address: IpAddr) -> String {
 }
 
 /// Accepts until it is dropped.
-pub async fn accept(mut listener: Listener, net: Arc<Net>, speaks: PortProtocols) {
+pub(crate) async fn accept(mut listener: Listener, clients: Arc<Clients>, speaks: PortProtocols) {
     let places = Arc::new(Semaphore::new(MAX_REFUSED));
     let warned = Mutex::new(HashSet::new());
     loop {
@@ -97,30 +99,30 @@ pub async fn accept(mut listener: Listener, net: Arc<Net>, speaks: PortProtocols
 
         // A client of an IPv4 address on a socket of both families.
         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-        if let Err(error) = set_socket_options(&stream, net.limits.keep_alive) {
+        if let Err(error) = set_socket_options(&stream, clients.limits.keep_alive) {
             tracing::debug!("connection of {peer}: {error}");
         }
 
-        if !net.descriptors.has_room_for_client(&stream) {
-            net.admission.rejected.add(1);
-            if let Some(complaint) = net.descriptors.warning_if_due() {
+        if !clients.ports.descriptors.has_room_for_client(&stream) {
+            clients.ports.admission.rejected.add(1);
+            if let Some(complaint) = clients.ports.descriptors.warning_if_due() {
                 tracing::error!("{complaint}, or set maxCnxns in zoo.cfg");
             }
-            if !net.descriptors.is_crowded(&stream) && speaks != PortProtocols::Tls {
-                reply_to_refused(stream, peer, &net, &places);
+            if !clients.ports.descriptors.is_crowded(&stream) && speaks != PortProtocols::Tls {
+                reply_to_refused(stream, peer, &clients, &places);
             }
             continue;
         }
 
-        match net.admission.admit(peer.ip()) {
+        match clients.ports.admission.admit(peer.ip()) {
             Ok(place) => {
-                let net = net.clone();
+                let clients = clients.clone();
                 tokio::spawn(async move {
                     match speaks {
                         PortProtocols::PlainText => {
-                            connection::serve(stream, None, peer, &net).await
+                            connection::serve(stream, None, peer, &clients).await
                         }
-                        _ => Box::pin(secure::serve(stream, peer, &net, speaks)).await,
+                        _ => Box::pin(serve_tls(stream, peer, &clients, speaks)).await,
                     }
                     drop(place);
                 });
@@ -128,20 +130,59 @@ pub async fn accept(mut listener: Listener, net: Arc<Net>, speaks: PortProtocols
             Err(refusal) => {
                 log_refusal(refusal, peer, &warned);
                 if speaks != PortProtocols::Tls {
-                    reply_to_refused(stream, peer, &net, &places);
+                    reply_to_refused(stream, peer, &clients, &places);
                 }
             }
         }
     }
 }
 
+/// Serves an admitted connection of a port that takes TLS.
+async fn serve_tls(
+    stream: TcpStream,
+    peer: SocketAddr,
+    clients: &Arc<Clients>,
+    speaks: PortProtocols,
+) {
+    let Some(secure) = &clients.ports.secure else {
+        return;
+    };
+
+    if speaks == PortProtocols::Both {
+        let limit = Duration::from_millis(clients.limits.sessionless_timeout_ms);
+        let mut first = [0];
+        match tokio::time::timeout(limit, stream.peek(&mut first)).await {
+            Ok(Ok(1)) if !is_tls(first[0]) => {
+                return connection::serve(stream, None, peer, clients).await;
+            }
+            Ok(Ok(1)) => {}
+            _ => return,
+        }
+    }
+
+    // On the heap, and gone after the handshake: the connection may last for months.
+    match Box::pin(secure.accept(&stream, peer)).await {
+        Ok(accepted) => connection::serve(stream, Some(Box::new(accepted)), peer, clients).await,
+        Err(ClientRefusal::Handshake(tls::Refusal::Silent)) => {}
+        Err(refusal) => {
+            secure.record_refusal(peer, &refusal);
+            finish(&stream).await;
+        }
+    }
+}
+
 /// Monitors are answered even now; a client cannot be: it would take any answer for the end of its
 /// session.
-fn reply_to_refused(stream: TcpStream, peer: SocketAddr, net: &Arc<Net>, places: &Arc<Semaphore>) {
+fn reply_to_refused(
+    stream: TcpStream,
+    peer: SocketAddr,
+    clients: &Arc<Clients>,
+    places: &Arc<Semaphore>,
+) {
     if let Ok(place) = places.clone().try_acquire_owned() {
-        let net = net.clone();
+        let clients = clients.clone();
         tokio::spawn(async move {
-            connection::reply_to_refused(stream, peer, &net).await;
+            connection::reply_to_refused(stream, peer, &clients).await;
             drop(place);
         });
     }

@@ -1,4 +1,5 @@
 //! The clocks of the process, as the core wants them.
+#![allow(clippy::disallowed_methods, reason = "reads the clocks")]
 
 use std::time::{Duration, Instant};
 

@@ -17,11 +17,11 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::timeout;
 
-use super::Net;
+use super::Clients;
 use super::frames::{FrameBuffer, LenError};
-use super::outbox::Conn;
 use super::sniff::{SniffedProtocol, detect_protocol};
-use super::voter::port::{KAFKA_REQUEST, TLS_HELLO};
+use crate::net::outbox::Conn;
+use crate::net::voter::port::{KAFKA_REQUEST, TLS_HELLO};
 
 /// Bytes read by one call.
 const READ: usize = 64 << 10;
@@ -43,7 +43,7 @@ pub(super) fn serve(
     stream: TcpStream,
     tls: Option<Box<Accepted>>,
     peer: SocketAddr,
-    net: &Arc<Net>,
+    clients: &Arc<Clients>,
 ) -> impl Future<Output = ()> {
     let (read, write) = stream.into_split();
     let mut buffer = FrameBuffer::default();
@@ -54,17 +54,17 @@ pub(super) fn serve(
             (Wire::tls(write, tls.records), tls.subject.map(Box::new))
         }
     };
-    serve_connected(net.core.connect(write, peer), read, buffer, subject, net)
+    serve_connected(clients.core.connect(write, peer), read, buffer, subject, clients)
 }
 
 /// Serves a client of a voter's port to its end.
-pub(super) async fn serve_duplex(stream: Duplex, peer: SocketAddr, net: &Arc<Net>) {
+pub(super) async fn serve_duplex(stream: Duplex, peer: SocketAddr, clients: &Arc<Clients>) {
     let mut first_bytes = BytesMut::new();
     let (read, write) = stream.into_halves(&mut first_bytes);
     let mut buffer = FrameBuffer::default();
     buffer.buffer_bytes(&first_bytes);
     drop(first_bytes);
-    serve_connected(net.core.connect(write, peer), read, buffer, None, net).await;
+    serve_connected(clients.core.connect(write, peer), read, buffer, None, clients).await;
 }
 
 #[allow(clippy::manual_async_fn, reason = "an async fn keeps a second copy of its arguments")]
@@ -74,43 +74,47 @@ fn serve_connected(
     mut read: OwnedReadHalf,
     mut buffer: FrameBuffer,
     subject: Option<Box<String>>,
-    net: &Arc<Net>,
+    clients: &Arc<Clients>,
 ) -> impl Future<Output = ()> {
     async move {
-        let limit = Duration::from_millis(net.limits.sessionless_timeout_ms);
+        let limit = Duration::from_millis(clients.limits.sessionless_timeout_ms);
 
         // What a connection needs at its beginning and at its end only is not kept all its life.
         let own = &conn;
         let half = &mut read;
         let rest = &mut buffer;
         let begin = Box::pin(timeout(limit, async move {
-            let frames = read_first_frame(own, half, rest, net).await?;
+            let frames = read_first_frame(own, half, rest, clients).await?;
             match subject {
-                None => net.core.handle_frames(own.id, frames),
-                Some(subject) => net.core.handle_certified_frames(own.id, *subject, frames),
+                None => clients.core.handle_frames(own.id, frames),
+                Some(subject) => clients.core.handle_certified_frames(own.id, *subject, frames),
             }
             Some(())
         }));
 
         match begin.await {
-            Ok(Some(())) => serve_frames(&conn, &mut read, &mut buffer, net).await,
+            Ok(Some(())) => serve_frames(&conn, &mut read, &mut buffer, clients).await,
             Ok(None) => {}
             Err(_) => {
-                net.counters.sessionless_expired.add(1);
+                clients.ports.counters.sessionless_expired.add(1);
                 tracing::debug!("{} did not begin a session in time", conn.peer);
             }
         }
-        net.core.disconnect(conn.id);
+        clients.core.disconnect(conn.id);
     }
 }
 
 /// A connection over the limits: only a four-letter word is answered.
-pub(super) async fn reply_to_refused(mut stream: TcpStream, peer: SocketAddr, net: &Arc<Net>) {
+pub(super) async fn reply_to_refused(
+    mut stream: TcpStream,
+    peer: SocketAddr,
+    clients: &Arc<Clients>,
+) {
     let exchange = async {
         let mut head = [0; 4];
         tokio::io::AsyncReadExt::read_exact(&mut stream, &mut head).await?;
         if let Some(SniffedProtocol::Word(word)) = detect_protocol(&head) {
-            let answer = crate::admin::four_letter::answer(word, &[], peer, net).await;
+            let answer = crate::admin::four_letter::answer(word, &[], peer, &clients.admin).await;
             stream.write_all(answer.as_bytes()).await?;
             stream.shutdown().await?;
         }
@@ -124,7 +128,7 @@ async fn read_first_frame(
     conn: &Arc<Conn>,
     read: &mut OwnedReadHalf,
     buffer: &mut FrameBuffer,
-    net: &Arc<Net>,
+    clients: &Arc<Clients>,
 ) -> Option<Bytes> {
     let mut known = false;
     // What came with the handshake.
@@ -134,7 +138,7 @@ async fn read_first_frame(
         if !std::mem::take(&mut pending)
             && !read_some(conn, read, &mut first_bytes).await.unwrap_or(false)
         {
-            net.counters.dropped.add(1);
+            clients.ports.counters.dropped.add(1);
             return None;
         }
 
@@ -145,15 +149,15 @@ async fn read_first_frame(
                     known = buffer.partial_frame().len() >= SNIFFED_BYTES
                 }
                 Some(visitor) => {
-                    answer_non_client(visitor, conn, read, buffer, net).await;
+                    answer_non_client(visitor, conn, read, buffer, clients).await;
                     return None;
                 }
             }
         }
 
-        let (frames, error) = buffer.split_frames(net.limits.jute_max_buffer);
+        let (frames, error) = buffer.split_frames(clients.limits.jute_max_buffer);
         if let Some(error) = error {
-            report_len_error(conn, error, net);
+            report_len_error(conn, error, clients);
             return None;
         }
 
@@ -170,7 +174,7 @@ async fn answer_non_client(
     conn: &Arc<Conn>,
     read: &mut OwnedReadHalf,
     buffer: &mut FrameBuffer,
-    net: &Arc<Net>,
+    clients: &Arc<Clients>,
 ) {
     let answer: Bytes = match visitor {
         SniffedProtocol::Word(word) => {
@@ -182,11 +186,12 @@ async fn answer_non_client(
                 }
             }
             let arguments = buffer.partial_frame().get(4..).unwrap_or_default();
-            let text = crate::admin::four_letter::answer(word, arguments, conn.peer, net).await;
+            let text =
+                crate::admin::four_letter::answer(word, arguments, conn.peer, &clients.admin).await;
             text.into()
         }
         SniffedProtocol::Http => {
-            net.wrong_port.warn_of_http(conn.peer, net.admin_port);
+            clients.wrong_port.warn_of_http(conn.peer, clients.admin.port);
             let text = "This is the port of ZooKeeper's clients; it does not speak HTTP.\n";
             let length = text.len();
             format!(
@@ -196,17 +201,17 @@ async fn answer_non_client(
             .into()
         }
         SniffedProtocol::Tls => {
-            match &net.voter {
+            match &clients.voter {
                 Some(voter) => voter.warn_of_peer(conn.peer, TLS_HELLO),
-                None => net.wrong_port.warn_of_tls(conn.peer),
+                None => clients.wrong_port.warn_of_tls(conn.peer),
             }
             // A fatal alert, handshake_failure.
             Bytes::from_static(&[0x15, 0x03, 0x01, 0, 2, 2, 40])
         }
         SniffedProtocol::Kafka => {
-            match &net.voter {
+            match &clients.voter {
                 Some(voter) => voter.warn_of_peer(conn.peer, KAFKA_REQUEST),
-                None => net.wrong_port.warn_of_kafka(conn.peer),
+                None => clients.wrong_port.warn_of_kafka(conn.peer),
             }
             Bytes::new()
         }
@@ -219,7 +224,7 @@ async fn answer_non_client(
     write_rest(conn).await;
 
     // The next request must not list a connection that has ended.
-    net.core.disconnect(conn.id);
+    clients.core.disconnect(conn.id);
     finish(conn, read).await;
 }
 
@@ -253,7 +258,7 @@ async fn serve_frames(
     conn: &Arc<Conn>,
     read: &mut OwnedReadHalf,
     buffer: &mut FrameBuffer,
-    net: &Arc<Net>,
+    clients: &Arc<Clients>,
 ) {
     // What came with the first frame.
     let mut pending = buffer.has_partial_frame();
@@ -267,10 +272,10 @@ async fn serve_frames(
         if conn.take_drained() {
             // The next replies may be as long: other tasks get their turn first.
             tokio::task::yield_now().await;
-            if must_wait(net) {
-                Box::pin(run_in_turn(conn, net, || net.core.on_drained(conn.id))).await;
+            if must_wait(clients) {
+                Box::pin(run_in_turn(conn, clients, || clients.core.on_drained(conn.id))).await;
             } else {
-                net.core.on_drained(conn.id);
+                clients.core.on_drained(conn.id);
             }
             continue;
         }
@@ -279,15 +284,15 @@ async fn serve_frames(
         let mut cut = (None, None);
         if pending && todo.read {
             pending = false;
-            cut = buffer.split_frames(net.limits.jute_max_buffer);
+            cut = buffer.split_frames(clients.limits.jute_max_buffer);
         } else {
             let mut take =
-                |bytes: &[u8]| cut = buffer.push_and_split(bytes, net.limits.jute_max_buffer);
+                |bytes: &[u8]| cut = buffer.push_and_split(bytes, clients.limits.jute_max_buffer);
             tokio::select! {
                 biased;
                 received = read_some(conn, read, &mut take), if todo.read => {
                     if !received.unwrap_or(false) {
-                        net.counters.dropped.add(1);
+                        clients.ports.counters.dropped.add(1);
                         return;
                     }
                 }
@@ -297,16 +302,16 @@ async fn serve_frames(
         }
 
         match cut.0.take() {
-            Some(frames) if frames.len() > PING_BYTES && must_wait(net) => {
-                let deliver = move || net.core.handle_frames(conn.id, frames);
-                Box::pin(run_in_turn(conn, net, deliver)).await;
+            Some(frames) if frames.len() > PING_BYTES && must_wait(clients) => {
+                let deliver = move || clients.core.handle_frames(conn.id, frames);
+                Box::pin(run_in_turn(conn, clients, deliver)).await;
             }
-            Some(frames) => net.core.handle_frames(conn.id, frames),
+            Some(frames) => clients.core.handle_frames(conn.id, frames),
             None => {}
         }
 
         if let Some(error) = cut.1 {
-            return report_len_error(conn, error, net);
+            return report_len_error(conn, error, clients);
         }
 
         let counts = unfinished || buffer.has_partial_frame();
@@ -317,13 +322,13 @@ async fn serve_frames(
 }
 
 /// Whether the server is so busy that clients take turns.
-fn must_wait(net: &Net) -> bool {
-    net.turns.has_queue() || net.core.is_timer_late()
+fn must_wait(clients: &Clients) -> bool {
+    clients.turns.has_queue() || clients.core.is_timer_late()
 }
 
 /// Does `work` in the connection's turn, unless the connection ends before. Earlier replies are written meanwhile.
-async fn run_in_turn(conn: &Conn, net: &Net, work: impl FnOnce()) {
-    let mut turn = pin!(net.turns.run(|| net.core.on_waiting(conn.id), work));
+async fn run_in_turn(conn: &Conn, clients: &Clients, work: impl FnOnce()) {
+    let mut turn = pin!(clients.turns.run(|| clients.core.on_waiting(conn.id), work));
     loop {
         let todo = conn.pending_io();
         if todo.end {
@@ -346,13 +351,13 @@ async fn resume_writing(conn: &Conn) {
     }
 }
 
-fn report_len_error(conn: &Conn, error: LenError, net: &Net) {
+fn report_len_error(conn: &Conn, error: LenError, clients: &Clients) {
     tracing::warn!(
         "Len error. A message from /{} with advertised length of {} is either a malformed message \
          or too large to process (length is greater than jute.maxbuffer={})",
         conn.peer,
         error.len,
-        net.limits.jute_max_buffer
+        clients.limits.jute_max_buffer
     );
 }
 
@@ -398,7 +403,7 @@ mod tests {
     #[test]
     fn a_connection_is_small() {
         fn size<F>(
-            _: impl FnOnce(TcpStream, Option<Box<Accepted>>, SocketAddr, &'static Arc<Net>) -> F,
+            _: impl FnOnce(TcpStream, Option<Box<Accepted>>, SocketAddr, &'static Arc<Clients>) -> F,
         ) -> usize {
             size_of::<F>()
         }

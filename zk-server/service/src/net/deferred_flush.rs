@@ -8,10 +8,9 @@
 
 use std::cell::RefCell;
 use std::sync::Arc;
+use std::task::Waker;
 
-use crate::net::quorum::Link;
-
-use super::log::LogQueue;
+use super::quorum::Link;
 
 /// Inputs after which nothing is kept any longer.
 const INPUTS: usize = 16;
@@ -21,7 +20,8 @@ struct Deferred {
     /// the runtime calls [`flush_before_park`] before this thread sleeps
     hooked: bool,
     inputs: usize,
-    log: Option<Arc<LogQueue>>,
+    /// wakes the log thread
+    log: Option<Waker>,
     links: Vec<Arc<Link>>,
 }
 
@@ -31,7 +31,7 @@ thread_local! {
 
 /// Leaves the waking of the log thread and the writing of links to the end of the turn, or does them now on a
 /// thread that has no hook for its end.
-pub(super) fn defer(log: Option<&Arc<LogQueue>>, links: Vec<Arc<Link>>) {
+pub(crate) fn defer(log: Option<&Waker>, links: Vec<Arc<Link>>) {
     let full = DEFERRED.with_borrow_mut(|deferred| {
         if let Some(log) = log {
             deferred.log.get_or_insert_with(|| log.clone());

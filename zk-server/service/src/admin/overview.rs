@@ -2,12 +2,12 @@
 
 use std::io::{self, Write};
 
+use crate::admin::AdminState;
 use crate::admin::four_letter;
-use crate::net::Net;
 
-pub(super) fn write(net: &Net, out: &mut dyn Write) -> io::Result<()> {
-    let orders = net.log.waiting_orders();
-    match net.log.waiting.since() {
+pub(crate) fn write(admin: &AdminState, out: &mut dyn Write) -> io::Result<()> {
+    let orders = admin.log.waiting_orders();
+    match admin.log.waiting.since() {
         Some(since) => writeln!(
             out,
             "Transaction log: waits for the disk, for {} ms; {orders} orders behind it",
@@ -16,7 +16,7 @@ pub(super) fn write(net: &Net, out: &mut dyn Write) -> io::Result<()> {
         None => writeln!(out, "Transaction log: {orders} orders wait")?,
     }
 
-    if let Some(peer) = net.core.peer_status() {
+    if let Some(peer) = admin.core.peer_status() {
         let leader = peer.leader.map_or("none".to_owned(), |id| id.to_string());
         writeln!(
             out,
@@ -24,5 +24,5 @@ pub(super) fn write(net: &Net, out: &mut dyn Write) -> io::Result<()> {
             peer.id, peer.state, peer.zab, peer.current_epoch
         )?;
     }
-    out.write_all(four_letter::overview(net).as_bytes())
+    out.write_all(four_letter::overview(admin).as_bytes())
 }

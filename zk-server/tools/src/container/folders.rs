@@ -116,8 +116,8 @@ fn check_storage_of_logs(chosen: &Folders, host: &dyn Host, notes: &mut Vec<Stri
         data = shell_word(data)
     );
     let advice = format!(
-        "The transaction logs in {logs} are on an anonymous volume, which `compose down` leaves behind, and the snapshots in {data} \
-         lack the latest changes. To leave the logs there, set ZOO_DATA_LOG_DIR={logs}. To move them to your volume, stop this \
+        "Do not run `compose down` or remove this container yet. The transaction logs in {logs} are on an anonymous volume, which \
+         that leaves behind, and the snapshots in {data} lack the latest changes. To move the logs to your volume, stop this \
          container and run the following command with its name and its image. When that has printed Moved, start the container \
          again: docker run --rm --user 0 --volumes-from CONTAINER --entrypoint sh IMAGE -c {}",
         shell_word(&script)

@@ -28,12 +28,20 @@ pub struct Mounts(Vec<(String, Storage)>);
 
 impl Mounts {
     pub fn read() -> Self {
-        let table = std::fs::read("/proc/self/mountinfo").unwrap_or_default();
-        Self::parse(&String::from_utf8_lossy(&table))
+        Self::parse(&read_table())
+    }
+
+    /// Reads the mounts, and counts a volume without a name as anonymous even if the user has asked for it.
+    pub fn read_by_names() -> Self {
+        Self::parse_with(&read_table(), |_| true)
     }
 
     /// Reads the format of `/proc/PID/mountinfo`. The root is left out.
     pub fn parse(table: &str) -> Self {
+        Self::parse_with(table, |point| DECLARED.contains(&point))
+    }
+
+    fn parse_with(table: &str, may_be_anonymous: fn(&str) -> bool) -> Self {
         let parse_line = |line: &str| {
             let (mount, file_system) = line.split_once(" - ")?;
             let mut fields = mount.split(' ').skip(3);
@@ -43,7 +51,7 @@ impl Mounts {
             // A bind folder on the host's tmpfs outlives the container.
             let storage = if file_system.starts_with("tmpfs ") && source == "/" {
                 Storage::Memory
-            } else if DECLARED.contains(&point.as_str()) && is_anonymous(source) {
+            } else if may_be_anonymous(&point) && is_anonymous(source) {
                 Storage::Anonymous
             } else {
                 Storage::Volume
@@ -83,6 +91,11 @@ impl Mounts {
     }
 }
 
+fn read_table() -> String {
+    let table = std::fs::read("/proc/self/mountinfo").unwrap_or_default();
+    String::from_utf8_lossy(&table).into_owned()
+}
+
 /// Docker, podman and containerd name an anonymous volume with 64 hexadecimal digits.
 fn is_anonymous(source: &str) -> bool {
     let folder = source.strip_suffix("/_data").unwrap_or(source);
@@ -94,6 +107,16 @@ fn is_anonymous(source: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn volume_without_a_name_can_count_as_anonymous_anywhere() {
+        let name = "3f".repeat(32);
+        let table = format!(
+            "4 1 8:1 /var/lib/docker/volumes/{name}/_data /home/appuser rw - ext4 /dev/sda1 rw"
+        );
+        let mounts = Mounts::parse_with(&table, |_| true);
+        assert_eq!(mounts.covering("/home/appuser/converted"), Some(Storage::Anonymous));
+    }
 
     #[test]
     fn deepest_mount_decides_the_storage() {

@@ -50,7 +50,7 @@ impl Lifetime {
             OnMachine::Kept
         };
 
-        let in_container = match Mounts::read().covering(folder) {
+        let in_container = match Mounts::read_by_names().covering(folder) {
             _ if !is_container() => InContainer::Kept,
             None | Some(Storage::Memory) => InContainer::OwnLayer,
             Some(Storage::Anonymous) => InContainer::AnonymousVolume,

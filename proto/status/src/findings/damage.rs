@@ -183,6 +183,9 @@ pub struct DirStatus {
     pub unlisted_lost_offsets: u64,
     /// a suspect segment is not inspected yet, or indexes are not rebuilt yet
     pub has_open_work: bool,
+    /// If all open work consists of copies that wait for room or have failed, the partition of one of them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stalled_copy: Option<String>,
     /// the answer to [`Action::Scrub`]
     pub requested: RequestedPass,
     /// the answer to [`Action::AcceptLoss`]
@@ -192,6 +195,14 @@ pub struct DirStatus {
 }
 
 impl DirStatus {
+    /// Records the open work of one log. `stalled_copy` is its partition, if that work is a stalled copy.
+    pub fn add_open_work(&mut self, stalled_copy: Option<String>) {
+        if !self.has_open_work || stalled_copy.is_none() {
+            self.stalled_copy = stalled_copy;
+        }
+        self.has_open_work = true;
+    }
+
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
     }
@@ -274,7 +285,8 @@ impl Peer<'_> {
             && dir.ranges.last().is_some_and(|range| range.state == RangeState::Pending);
 
         // The copy of a compacted log has no range, so the answer does not name its partition.
-        dir.has_open_work || has_unlisted_repairs || dir.ranges.iter().any(is_in_repair)
+        let has_running_work = dir.has_open_work && dir.stalled_copy.is_none();
+        has_running_work || has_unlisted_repairs || dir.ranges.iter().any(is_in_repair)
     }
 }
 
@@ -323,6 +335,21 @@ mod tests {
             let shared = vec![SharedPartition { topic: "orders", index: 0, are_all_in_sync }];
             let peer = Peer { id: 1, dirs: Some(vec![&dir]), shared };
             assert_eq!(peer.explain_wait(2).is_some(), must_wait, "{state:?}");
+        }
+    }
+
+    #[test]
+    fn stalled_copy_hides_no_running_work() {
+        for (stalled, must_wait) in
+            [([true, true], false), ([true, false], true), ([false, true], true)]
+        {
+            let mut dir = DirStatus::default();
+            for is_stalled in stalled {
+                dir.add_open_work(is_stalled.then(|| "orders-0".to_owned()));
+            }
+            let shared = vec![SharedPartition { topic: "orders", index: 0, are_all_in_sync: true }];
+            let peer = Peer { id: 1, dirs: Some(vec![&dir]), shared };
+            assert_eq!(peer.explain_wait(2).is_some(), must_wait, "{stalled:?}");
         }
     }
 

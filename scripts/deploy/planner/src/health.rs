@@ -171,7 +171,7 @@ fn describe_repair(facts: &Facts, cluster: &Cluster, source: i64) -> Option<Stri
     let (dirs, detail) = match &facts.repairs {
         Repairs::Answered(dirs) => (
             Some(dirs.iter().collect()),
-            "kafka-log-dirs.sh --damage shows the repairs, and the brokers' logs name an obstacle",
+            "kafka-log-dirs.sh --damage shows the repairs, and that broker's log names an obstacle, such as a disk that is too full for a copy",
         ),
         Repairs::Silent(reason) | Repairs::Refused(reason) => (None, reason.as_str()),
         Repairs::NotAsked | Repairs::Impossible => (None, "it was not asked"),

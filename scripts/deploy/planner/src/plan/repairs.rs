@@ -37,10 +37,11 @@ impl Layout<'_> {
         }
 
         let running = self.select(|n| self.server(n, Kafka).runs.is_some());
-        let notes = running.into_iter().filter_map(|n| {
-            let note =
-                self.describe_unknown_repairs(n).or_else(|| self.describe_lasting_damage(n))?;
-            Some(format!("{}: {note}", self.name(n)))
+        let notes = running.into_iter().flat_map(|n| {
+            let damage =
+                self.describe_unknown_repairs(n).or_else(|| self.describe_lasting_damage(n));
+            let notes = damage.into_iter().chain(self.describe_stalled_copy(n));
+            notes.map(move |note| format!("{}: {note}", self.name(n)))
         });
         notes.collect()
     }
@@ -66,6 +67,15 @@ impl Layout<'_> {
         Some(format!(
             "{} This run does not wait for that{further}. kafka-doctor.sh on the machine names the next step.",
             finding.sentence
+        ))
+    }
+
+    fn describe_stalled_copy(&self, n: usize) -> Option<String> {
+        let Repairs::Answered(dirs) = &self.machines[n].facts.repairs else { return None };
+        let partition = dirs.iter().find_map(|dir| dir.stalled_copy.as_ref())?;
+        Some(format!(
+            "The broker has to copy {partition} again, and that copy waits for disk space or has failed. This run does not wait for \
+             that. The broker's log names the cause."
         ))
     }
 

@@ -25,6 +25,8 @@ pub struct DamageReport {
     pub ranges: Vec<DamagedRange>,
     /// Whether a segment waits for its inspection, or has to be written again although none of its records is missing.
     pub has_open_work: bool,
+    /// Whether all of that work is a copy of the log that waits for room or has failed.
+    pub is_copy_stalled: bool,
 }
 
 /// The state of a log that concerns damage, apart from that of its segments.
@@ -146,7 +148,9 @@ impl LogState {
         // A comparison that waits for a replica has found no fault, and that replica may never return.
         let needs_copy =
             self.damage.missed.obstacle.is_some_and(|state| state != RepairState::WaitsForReplica);
-        report.has_open_work |= (self.waits_for_check() || needs_copy) && report.ranges.is_empty();
+        report.has_open_work |= self.waits_for_check() && report.ranges.is_empty();
+        report.is_copy_stalled = needs_copy && report.ranges.is_empty() && !report.has_open_work;
+        report.has_open_work |= report.is_copy_stalled;
         report
     }
 

@@ -411,6 +411,7 @@ fn follower_whose_copy_waits_is_still_compacted() {
     replica.heal(&mut [&mut leader]);
     replica.spare_bytes = u64::MAX;
     assert!(replica.log.damage_report().has_open_work);
+    assert!(replica.log.damage_report().is_copy_stalled);
     replica.remove_tombstones(&mut history);
 
     leader.catch_up(&history);

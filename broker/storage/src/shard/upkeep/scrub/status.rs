@@ -80,7 +80,9 @@ impl Shards {
                 continue;
             };
             let status = statuses.entry(log_dir).or_default();
-            status.has_open_work |= report.has_open_work;
+            if report.has_open_work {
+                status.add_open_work(report.is_copy_stalled.then(|| partition.to_string()));
+            }
             status.ranges.extend(report.ranges.iter().map(|range| describe(partition, range)));
         }
 

@@ -76,11 +76,31 @@ fn ask_broker(file: &str, addresses: &[String]) -> Result<Repairs, Box<dyn Error
 
     // Debian gives a machine's own name a loopback address, which a listener with one address does not have.
     let bound = config.listeners.iter().find(|listener| listener.name == *name);
-    let address = bound.and_then(|bound| {
+    let own_addresses = bound.and_then(|bound| {
         let ip = bound.host.parse::<IpAddr>().ok().filter(|ip| !ip.is_unspecified())?;
-        Some(SocketAddr::new(ip, bound.port))
+        Some([bound.port, port].map(|port| Some(SocketAddr::new(ip, port))))
     });
 
+    // The file may have been edited since the broker's start, so the registered port and host get a try too.
+    let mut candidates: Vec<_> = own_addresses.into_iter().flatten().chain([None]).collect();
+    candidates.dedup();
+    let mut answer = Repairs::NotAsked;
+    for address in candidates {
+        answer = ask_at(&config, host.trim_matches(['[', ']']), port, address)?;
+        if !matches!(answer, Repairs::Silent(_)) {
+            break;
+        }
+    }
+    Ok(answer)
+}
+
+/// Asks the broker with this registered host and port. `address` is dialled in their place.
+fn ask_at(
+    config: &KafkaConfig,
+    host: &str,
+    port: u16,
+    address: Option<SocketAddr>,
+) -> Result<Repairs, Box<dyn Error>> {
     let answer = block_on(async {
         let options = Options {
             security: config.read_peer_security()?,
@@ -91,7 +111,7 @@ fn ask_broker(file: &str, addresses: &[String]) -> Result<Repairs, Box<dyn Error
         };
         let question = Extension::Scrub.to_tags(&[Question::default().to_json()]);
         let call = async {
-            let broker = Connection::connect(host.trim_matches(['[', ']']), port, options).await?;
+            let broker = Connection::connect(host, port, options).await?;
             broker.describe_log_dirs(WithLogs::None, question).await
         };
 

@@ -307,6 +307,11 @@ fn removed_machine_has_no_keys_and_can_join_again() {
     life.version = 2;
     life.pis.deploy_line(&life.line("--add pi-node16"), 0);
 
+    // The files that name the keys outlast the package too.
+    life.pis.deploy_line(&life.line("--remove pi-node16"), 0);
+    life.pis.deploy_line("pi-node16 --packages 2 --uninstall", 0);
+    life.pis.deploy_line(&life.line("--add pi-node16"), 0);
+
     life.pis.replace_disk(3);
     life.pis.on(3, "rm /etc/ssh/test_keys");
     wait_until("the session of the dead broker to end", || {

@@ -196,9 +196,7 @@ impl Rollout<'_> {
                 self.machines[n].offered = None;
             } else if self.machines[n].offered.is_some() {
                 // A machine that was removed has lost the keys that its files name, and the new programs check these files.
-                let has_returned =
-                    layout.part(n) == Part::Joins && self.machines[n].installed.is_some();
-                if has_returned && layout.stage(n, ZooKeeper) != Stage::Plain {
+                if layout.part(n) == Part::Joins && layout.stage(n, ZooKeeper) != Stage::Plain {
                     self.copy_keys(n);
                 }
                 self.push(n, Step::Send);

@@ -110,7 +110,7 @@ restore_keys() {
   for run in "${all_runs[@]}"; do
     [[ $run > $last_run ]] || continue
     for file in "$run"/machines/*.tar; do
-      print_saved_revocations "$file" | import_revocations "$file" &> /dev/null ||
+      tar -tf "$file" &> /dev/null && print_saved_revocations "$file" | import_revocations "$file" &> /dev/null ||
         say "Warning: The revocations in $file cannot be read. If you have removed a client after the restored run, remove it again."
     done
   done

@@ -50,6 +50,11 @@ fn revocation_outlasts_older_keys_and_a_restore_over_the_cluster() {
     pis.replace_disk(0);
     pis.deploy_line("pi-node13 --packages 1 --restore backup --run 1", 0);
     assert_client_is_revoked(&pis);
+
+    shell("truncate -s 100 $(ls -d backup/runs/*/ | tail -n 1)machines/*.tar", &pis.path(""));
+    pis.replace_disk(0);
+    let log = pis.deploy_line("pi-node13 --packages 1 --restore backup --run 1", 0);
+    assert!(log.contains("The revocations in"), "{log}");
 }
 
 const PREPARE_CARD: &str =

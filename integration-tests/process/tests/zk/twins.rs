@@ -44,6 +44,18 @@ fn member_joins_while_its_former_link_is_open_and_silent() {
     assert!(!ensemble.log(leader).contains("Both follow this server"));
 }
 
+#[test]
+fn follower_warns_of_a_twin_of_its_leader() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [mut ensemble, mut copy] = dirs.each_ref().map(|dir| Ensemble::local(dir.path(), 3, 0));
+    [3, 2].into_iter().for_each(|id| ensemble.start(id, Kind::Ours));
+    assert_eq!(ensemble.wait_serving(), 3);
+
+    configure_copy(&ensemble, &copy);
+    copy.start_again(3, Kind::Ours);
+    ensemble.wait_log(2, "Two hosts say that they are server 3: one leads");
+}
+
 /// Both twins have one source address, as behind NAT.
 #[test]
 fn twins_both_follow_and_count_once() {

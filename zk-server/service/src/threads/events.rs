@@ -232,6 +232,11 @@ fn report_zab(event: &zab::Event, ensemble: Option<&Ensemble>) {
              can give the ensemble two leaders. Stop the host that the line server.{server} does not name. Give each \
              server its own number, in its file myid and in its line server.N"
         ),
+        zab::Event::TwinOfLeader { leader } => tracing::warn!(
+            "Two hosts say that they are server {leader}: one leads, and the other looks for a leader and can help to elect a \
+             second one. Stop the host that the line server.{leader} does not name. Give each server its own number, in its \
+             file myid and in its line server.N"
+        ),
         zab::Event::LearnerClosed { server, peer, reason, .. } => {
             let who = server.map_or_else(|| peer.to_string(), |id| format!("{peer}, {}", name(id)));
             tracing::warn!("******* GOODBYE {who} ********: {reason}");

@@ -64,6 +64,8 @@ pub enum Event {
     },
     /// Leader: two learners serve with one id.
     Twins { server: ServerId, peers: [SocketAddr; 2] },
+    /// Learner: another server with the id of its leader looks for a leader.
+    TwinOfLeader { leader: ServerId },
     /// Leader: a quorum follows (Java: "Have quorum of supporters, sids: [{}]; starting up and
     /// setting last processed zxid: 0x{}").
     QuorumEstablished { servers: Vec<ServerId>, zxid: Zxid },

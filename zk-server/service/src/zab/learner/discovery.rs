@@ -58,6 +58,14 @@ impl Learner {
             return self.abandon(format!("leader {server} looks for a leader itself"), out);
         }
 
+        let follows_it = server == self.leader && self.masters.is_empty();
+        if follows_it
+            && matches!(self.phase, Phase::Serving)
+            && self.twin_watch.on_looking(self.silence.since_us(), now)
+        {
+            out.push(Effect::Log(Event::TwinOfLeader { leader: server }));
+        }
+
         // Another follower has given up a leader that this server does not hear either.
         let may_leave = self.is_silent(now) && self.may_leave_early();
         if later && server != self.leader && may_leave && self.masters.is_empty() {

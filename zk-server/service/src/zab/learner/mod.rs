@@ -8,6 +8,7 @@ mod broadcast;
 mod discovery;
 mod renewal;
 mod sync;
+mod twin_watch;
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -30,6 +31,7 @@ use super::leader::LearnerStatus;
 use super::observer_master::ObserverMaster;
 use super::settings::{Settings, Start};
 use super::silence::{Due, Silence};
+use twin_watch::TwinWatch;
 
 /// Number of link ids that a learner owns, from the one that it is given. They cover Java's five attempts to connect,
 /// `leaderConnectDelayDuringRetryMs` apart, and some earlier ones with shorter pauses for a leader that is not listening
@@ -100,6 +102,7 @@ pub struct Learner {
     diverged_in: Option<Epoch>,
     /// the leader's silence, without the time that this server's disk takes
     silence: Silence,
+    twin_watch: TwinWatch,
     /// renewals that the leader has not answered, each with the observer that has asked for it
     renewals: VecDeque<Option<LinkId>>,
     /// the leader has reported that it and all its learners keep leases
@@ -173,6 +176,7 @@ impl Learner {
             epoch: start.accepted_epoch,
             diverged_in: None,
             silence: Silence::new(now),
+            twin_watch: TwinWatch::default(),
             renewals: VecDeque::new(),
             all_keep_leases: false,
             has_foreign_voter: false,

@@ -65,6 +65,7 @@ pub mod group_facts;
 mod groups;
 pub mod hints;
 pub mod invariants;
+mod known_limits;
 mod late;
 mod leaders;
 mod lease;

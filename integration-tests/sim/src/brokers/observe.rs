@@ -354,6 +354,9 @@ impl World {
 
     fn observe_replacement(&mut self, broker: usize, lives: bool) {
         self.coverage.happened("death noticed before the session ended");
+        if self.plan.returns_at_mark {
+            self.return_before_controller();
+        }
         if self.plan.lease_ms == 0 {
             let broker = broker as i32 + 1;
             return self.see(&Seen::TakenForDead { broker, lives });

@@ -77,6 +77,8 @@ pub struct Plan {
     pub flushes: bool,
     /// A start after a power cut adds `log.flush.before.ack`, and any other start removes it.
     pub adds_key_after_power_cut: bool,
+    /// A broker that is marked as replaced gets its network back before the controller reads that mark.
+    pub returns_at_mark: bool,
     pub limits: Limits,
     /// `zookeeper.session.timeout.ms`; `None`: the default
     pub session_ms: Option<u64>,
@@ -143,6 +145,7 @@ impl Plan {
             loses_topic_ids: false,
             flushes: rng.chance(20),
             adds_key_after_power_cut: false,
+            returns_at_mark: false,
             limits: Limits::ordinary(&mut rng),
             // a run is shorter with a short session
             session_ms: Some(6000),

@@ -6,8 +6,8 @@ use std::process::Command;
 
 use harness::proc::repo_root;
 use harness::rng::seed;
-use sim::Coverage;
 use sim::brokers::{Plan, Scenario, World};
+use sim::{Coverage, Failure};
 
 const SEEDS: u64 = 5;
 const ACCIDENT_SEEDS: u64 = 10;
@@ -226,21 +226,27 @@ fn flipped_leader_epoch_is_an_expected_failure() {
     expect_other_records(1_798_850_591_748, "__consumer_offsets-0");
 }
 
+/// Returns the first failure of a plan that aims at a known limit.
+fn meet_limit(plan: fn(u64) -> Plan) -> Failure {
+    let failure = (0..20).find_map(|seed| World::new(plan(seed)).run().err());
+    failure.inspect(|failure| println!("{failure}")).expect("a known limit")
+}
+
 /// A replica loses both its file of epochs and the start of an epoch. A former leader then keeps an uncommitted record.
 #[test]
 fn two_damages_of_one_epoch_are_an_expected_failure() {
-    expect_other_records(1_798_860_064_044, "t-0");
+    let failure = meet_limit(Plan::with_lost_epoch_start);
+    assert_eq!(failure.property, sim::brokers::rot::RULE, "{failure}");
+    assert!(failure.what.contains("serves other records of "), "{failure}");
 }
 
 /// A replaced broker registers again before the controller has read its mark, which looks like a restart. As with Apache's
 /// controller, its lone partitions lack a leader for one write. `new_registration_leads_to_no_unclean_election` shows the rest.
 #[test]
 fn unread_mark_of_a_replaced_broker_is_an_expected_failure() {
-    for seed in [1_798_948_552_989, 1_798_995_044_816, 1_799_070_741_146] {
-        let failure = World::new(Plan::random(seed)).run().expect_err("a known limit");
-        assert_eq!(failure.property, "LastReplicaKeepsLeading", "{failure}");
-        assert!(failure.what.contains("loses its leader, broker 1"), "{failure}");
-    }
+    let failure = meet_limit(Plan::with_unread_mark);
+    assert_eq!(failure.property, "LastReplicaKeepsLeading", "{failure}");
+    assert!(failure.what.contains("loses its leader"), "{failure}");
 }
 
 /// After a power cut of all brokers, ZooKeeper is older, and the disk of the only replica in sync is not mounted. So nothing

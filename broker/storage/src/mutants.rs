@@ -120,6 +120,16 @@ pub enum Mutant {
     ElectInSameEpoch,
     /// a follower takes all its records for committed
     FollowerCommitsAlone,
+    /// a watcher takes a connection that was reset for one that an ending process has closed
+    ResetIsOrderly,
+    /// a broker renews its lease although its registration is marked as replaced
+    RenewWhileReplaced,
+    /// a broker registers before it has left the ISRs of logs that may have lost records
+    RegisterBeforeSurvey,
+    /// a broker offers to leave ISRs only for damage, and not for a full disk
+    OfferOnlyForDamage,
+    /// a broker gives a repair up after its first round
+    RepairOnce,
 }
 
 #[cfg(debug_assertions)]

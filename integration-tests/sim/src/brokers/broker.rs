@@ -25,6 +25,7 @@ use proto::records::Origin;
 use proto_client::zk_client::Credentials;
 use proto_runtime::process::pause;
 use tokio::sync::Notify;
+use tokio::sync::mpsc::UnboundedSender;
 
 use super::accidents::NodeAccidents;
 use super::asks::{Answer, Ask, Asker};
@@ -46,6 +47,7 @@ use super::space::{Space, Withdrawals};
 use super::task::Task;
 use super::transactions::{self, Errands};
 use super::watchers::Watcher;
+use super::wires::News;
 use super::world::{Event, World, id_of};
 use super::zookeeper::MORNING_MS;
 
@@ -107,6 +109,8 @@ pub(super) struct Process {
     pub(super) watchers: BTreeMap<BrokerId, Watcher>,
     /// the connections over which others watch this one
     pub(super) watched_over: BTreeSet<u64>,
+    /// the tasks' connections, by their numbers
+    pub(super) wires: BTreeMap<u64, UnboundedSender<News>>,
     pub(super) withdrawals: Withdrawals,
     pub(super) healer: Healer,
     pub(super) started_at: u64,
@@ -237,6 +241,7 @@ impl World {
             vouchers: BTreeMap::new(),
             watchers: BTreeMap::new(),
             watched_over: BTreeSet::new(),
+            wires: BTreeMap::new(),
             withdrawals: Withdrawals::default(),
             healer: Healer::default(),
             started_at: self.now,
@@ -380,9 +385,7 @@ impl World {
         };
         process.shared.set_time(wall_ms);
         let mut is_busy = process.task.run();
-        for watcher in process.watchers.values_mut() {
-            is_busy |= watcher.task.run();
-        }
+        is_busy |= process.shared.run_tasks();
         is_busy |= process.withdrawals.task.as_mut().is_some_and(Task::run);
         let (outputs, life) = (process.shared.outputs(), process.life);
         for (time, over) in pause::take_simulated() {
@@ -498,6 +501,7 @@ impl World {
                     self.answer(conn, number, Answer::ShutDown(answer));
                 }
             }
+            Output::Wire(number, order) => self.carry_out(node, &number, order),
             Output::GaveUp(why) => {
                 self.log(|| format!("broker {} gives up: {why}", node + 1));
                 self.kill(node);

@@ -96,6 +96,7 @@ mod transactional;
 mod transactions;
 pub mod views;
 mod watchers;
+mod wires;
 mod workers;
 mod world;
 mod zookeeper;

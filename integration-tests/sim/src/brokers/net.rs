@@ -40,8 +40,8 @@ pub(super) enum Purpose {
     Fetcher(BrokerId),
     /// to the controller, for ISRs
     Isr,
-    /// to this broker, to notice its death
-    Watch(BrokerId),
+    /// of one of the broker's own tasks
+    Wire,
     /// to this broker, for vouches
     Vouch(BrokerId),
     /// to the controller, by a broker that wants to stop

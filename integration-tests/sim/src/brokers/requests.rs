@@ -11,6 +11,7 @@ use super::groups::Heard;
 use super::net::{ConnectOutcome, Purpose};
 use super::plan::MS;
 use super::session::Input;
+use super::wires::News;
 use super::world::{Event, World, id_of};
 
 impl World {
@@ -147,7 +148,7 @@ impl World {
             Purpose::Channel(id) => self.channel_dialled(node, id, conn, tried),
             Purpose::Fetcher(leader) => self.fetcher_dialled(node, leader, tried),
             Purpose::Isr => self.isr_dialled(node, tried),
-            Purpose::Watch(id) => self.watch_dialled(node, id, conn, tried),
+            Purpose::Wire => self.tell_wire(node, conn, News::Dialled(tried)),
             Purpose::Vouch(peer) => self.voucher_dialled(node, peer, tried),
             Purpose::ZooKeeper(session) => self.session_dialled(session, conn, tried),
             Purpose::Transactions(id) => self.errands_dialled(node, id, conn, tried),
@@ -177,7 +178,7 @@ impl World {
             Purpose::Channel(id) => self.channel_broken(node, id, conn),
             Purpose::Fetcher(leader) => self.fetcher_broken(node, leader, conn),
             Purpose::Isr => self.isr_broken(node),
-            Purpose::Watch(id) => self.watch_broken(node, id, conn, is_orderly),
+            Purpose::Wire => self.tell_wire(node, conn, News::Ended { is_orderly }),
             Purpose::Vouch(peer) => self.voucher_broken(node, peer),
             Purpose::ZooKeeper(session) => self.session_disconnected(session, conn),
             Purpose::Transactions(id) => self.errands_broken(node, id, conn),
@@ -205,7 +206,7 @@ impl World {
             (Purpose::Fetcher(leader), answer) => {
                 self.fetch_answered(node, leader, number, answer);
             }
-            (Purpose::Watch(id), Answer::Pong) => self.ping_answered(node, id, conn),
+            (Purpose::Wire, answer) => self.tell_wire(node, conn, News::Answered(Box::new(answer))),
             (Purpose::Vouch(peer), Answer::Vouch(yes)) => self.vouch_answered(node, peer, yes),
             (Purpose::Isr, Answer::Isr(answer)) => self.isrs_answered(node, answer),
             (Purpose::Transactions(id), answer) => self.errand_answered(node, id, number, answer),

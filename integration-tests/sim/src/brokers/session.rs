@@ -4,7 +4,7 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -35,6 +35,8 @@ use tokio::sync::{Notify, oneshot};
 
 use super::lease::SharedLease;
 use super::local_logs::SimLogs;
+use super::task::{Spawned, Task};
+use super::wires;
 
 /// Delay after which a controller that had to resign is a candidate again.
 pub(super) const RETRY: Duration = Duration::from_secs(5);
@@ -110,6 +112,7 @@ pub(super) enum Output {
     IsrChanged(u64, IsrAnswer),
     ShutDown(u64, Result<Vec<TopicPartition>, ErrorCode>),
     GaveUp(String),
+    Wire(wires::Number, wires::Order),
     /// a clean stop has done its last step in ZooKeeper
     Left,
 }
@@ -124,6 +127,7 @@ pub(super) struct Line {
     sessions: u64,
     /// of the last session
     client: Option<ZkClient>,
+    tasks: Vec<Weak<RefCell<Task>>>,
 }
 
 #[derive(Clone, Default)]
@@ -136,6 +140,26 @@ impl Shared {
         if let Some(waker) = line.waker.take() {
             waker.wake();
         }
+    }
+
+    pub(super) fn spawn(&self, future: impl Future<Output = ()> + 'static) -> Spawned {
+        let task = Rc::new(RefCell::new(Task::new(future)));
+        self.0.borrow_mut().tasks.push(Rc::downgrade(&task));
+        task
+    }
+
+    /// Polls the spawned tasks in the order of their starts. Returns whether any had something to do.
+    pub(super) fn run_tasks(&self) -> bool {
+        let mut is_busy = false;
+        // A task may start and end others.
+        for index in 0.. {
+            let Some(task) = self.0.borrow().tasks.get(index).map(Weak::upgrade) else { break };
+            is_busy |= task.is_some_and(|task| task.borrow_mut().run());
+        }
+        if is_busy {
+            self.0.borrow_mut().tasks.retain(|task| task.strong_count() > 0);
+        }
+        is_busy
     }
 
     pub(super) fn set_time(&self, wall_ms: i64) {

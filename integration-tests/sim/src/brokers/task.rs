@@ -1,5 +1,7 @@
 //! Futures that the world polls by hand.
 
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Wake, Waker};
@@ -10,6 +12,9 @@ pub(super) struct Task {
     flag: Arc<Flag>,
     is_over: bool,
 }
+
+/// A task that runs until this handle is dropped.
+pub(super) type Spawned = Rc<RefCell<Task>>;
 
 struct Flag(AtomicBool);
 

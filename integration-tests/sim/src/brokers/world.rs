@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use broker_cluster::controller::ControlRequest;
 use broker_common::ids::{BrokerId, LeaderEpoch};
@@ -102,12 +104,6 @@ pub(super) enum Event {
     Withdraw {
         node: usize,
         life: u64,
-    },
-    Watch {
-        node: usize,
-        life: u64,
-        id: BrokerId,
-        conn: u64,
     },
     Fetch {
         node: usize,
@@ -221,7 +217,6 @@ impl Event {
             | Self::Channel { node, life, .. }
             | Self::Obey { node, life, .. }
             | Self::Withdraw { node, life }
-            | Self::Watch { node, life, .. }
             | Self::Fetch { node, life, .. }
             | Self::InterruptFetch { node, life, .. }
             | Self::Parked { node, life }
@@ -248,6 +243,8 @@ pub struct World {
     pub(super) rng: Rng,
     /// simulated microseconds
     pub(super) now: u64,
+    /// the same time in milliseconds, for the clocks of the brokers' own tasks
+    pub(super) uptime_ms: Arc<AtomicU64>,
     /// events since the time has last moved
     events_now: u64,
     queue: Queue<Event>,
@@ -336,6 +333,7 @@ impl World {
         let mut world = Self {
             rng: Rng::new(plan.seed),
             now: 0,
+            uptime_ms: Arc::default(),
             events_now: 0,
             queue: Queue::default(),
             nodes: (0..plan.brokers).map(node).collect(),
@@ -419,6 +417,7 @@ impl World {
             self.fail("TimePasses", format!("{event:?} comes again without a pause"));
         }
         self.now = self.now.max(at);
+        self.uptime_ms.store(self.now / MS, Ordering::Release);
         self.zookeeper.sync_takes = self.slow_hardware().map_or(0, |slow| slow.zookeeper_sync);
         self.fingerprint.number(self.now);
         self.handle(event);
@@ -495,7 +494,6 @@ impl World {
             Event::Channel { id, .. } => self.connect_channel(node, id),
             Event::Obey { asker, request, .. } => self.answer_control(node, asker, *request),
             Event::Withdraw { .. } => self.withdraw(node),
-            Event::Watch { id, conn, .. } => self.continue_watch(node, id, conn),
             Event::Fetch { leader, .. } => self.fetch(node, leader),
             Event::InterruptFetch { leader, .. } => self.interrupt_fetch(node, leader),
             Event::CheckFollowers { .. } => {

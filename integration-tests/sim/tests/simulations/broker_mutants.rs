@@ -284,6 +284,16 @@ fn firewall_is_taken_for_death() {
 }
 
 #[test]
+fn watcher_takes_a_reset_for_the_end_of_a_process() {
+    is_found_with(
+        Some(Mutant::ResetIsOrderly),
+        "firewall",
+        |plan| plan.lease_ms = 0,
+        &["LiveIsNotDead"],
+    );
+}
+
+#[test]
 #[ignore = "further seeds"]
 fn unclean_election_beside_live_leader() {
     is_found_with(

@@ -1,6 +1,5 @@
 //! Watches another broker over a connection of its own, and replaces it when its lease has ended. No other request shares
 //! the connection: a process that ends with unread data resets it, as a firewall does.
-#![allow(clippy::disallowed_methods, reason = "a driver: it times the pings")]
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -9,13 +8,14 @@ use broker_cluster::controller::LiveBroker;
 use broker_cluster::dial::{Timeouts, dial};
 use broker_cluster::lease::{self, FailureDetector};
 use broker_common::clock::Clock;
-use broker_common::config::{EndPoint, KafkaConfig};
-use broker_common::ids::BrokerId;
+use broker_common::config::KafkaConfig;
+use broker_storage::mutants::{self, Mutant};
 use proto::kafka::extensions::WATCHER_CLIENT_ID;
 use proto::kafka::messages::api_versions::ApiVersionsRequest;
+use proto_client::kafka_client::Connection;
 use proto_client::zk_client::ZkClient;
+use proto_runtime::process::pause::pause;
 use tokio::sync::watch;
-use tokio::time::sleep;
 use tracing::warn;
 
 /// The logger of the controller, for its level in logging.yaml.
@@ -27,55 +27,108 @@ const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 /// Wait after an objection. Each suspicion costs two writes in ZooKeeper.
 const SUSPICION_BACKOFF: Duration = Duration::from_secs(2);
 
+/// The connection of a watcher, which is a real or a simulated one.
+pub trait Pinged {
+    /// Returns whether the broker has answered.
+    fn ping(&mut self) -> impl Future<Output = bool>;
+
+    fn wait_for_end(&mut self) -> impl Future<Output = ()>;
+
+    /// Whether the other side has closed the connection, as opposed to a reset or a timeout.
+    fn has_ended_in_order(&self) -> bool;
+}
+
+/// The result of an attempt to connect.
+pub enum Dialled<C> {
+    /// The broker has answered a first request.
+    Connected(C),
+    Refused,
+    Failed,
+}
+
+impl Pinged for Connection {
+    async fn ping(&mut self) -> bool {
+        self.call_with_version(0, &ApiVersionsRequest::default()).await.is_ok()
+    }
+
+    async fn wait_for_end(&mut self) {
+        self.wait_until_closed().await;
+    }
+
+    fn has_ended_in_order(&self) -> bool {
+        self.was_closed_in_order()
+    }
+}
+
 /// Resolves when the registration of `watched` is marked as replaced. That never happens if either broker has no lease.
 pub async fn wait_until_replaced(client: &ZkClient, config: &KafkaConfig, watched: &LiveBroker) {
     let mut points = watched.info.end_points.iter();
     let point = points.find(|point| point.name == config.inter_broker_listener);
-    let (Some(point), Some(terms), Some(_)) = (point, watched.info.lease, config.lease_ms()) else {
+    let (Some(point), Some(_)) = (point, config.lease_ms()) else {
         return std::future::pending().await;
     };
-    let clock = Clock::start();
-    let (detector, observed) = watch::channel(FailureDetector::new(terms.ms, 0));
+
+    let timeouts = Timeouts::from_config(config).allow_silence();
+    let security = &config.peer_security;
+    let connect = || async move {
+        match dial(watched.id, &point.host, point.port, security, WATCHER_CLIENT_ID, timeouts).await
+        {
+            Ok(connection) => Dialled::Connected(connection),
+            Err(error) if error.is_refused() => Dialled::Refused,
+            Err(_) => Dialled::Failed,
+        }
+    };
+    watch_over(connect, client, watched, &Clock::start()).await;
+}
+
+/// Does the same over the connections that `connect` makes.
+pub async fn watch_over<C: Pinged, F: Future<Output = Dialled<C>>>(
+    connect: impl Fn() -> F,
+    client: &ZkClient,
+    watched: &LiveBroker,
+    clock: &Clock,
+) {
+    let Some(terms) = watched.info.lease else {
+        return std::future::pending().await;
+    };
+    let (detector, observed) = watch::channel(FailureDetector::new(terms.ms, clock.uptime_ms()));
     tokio::select! {
-        never = observe(watched.id, point, config, &detector, &clock) => match never {},
-        () = replace_when_suspected(client, watched, observed, &clock) => {}
+        biased;
+        never = observe(connect, &detector, clock) => match never {},
+        () = replace_when_suspected(client, watched, observed, clock) => {}
     }
 }
 
 /// Keeps a connection to the broker, and reports its answers and its end to the detector.
-async fn observe(
-    id: BrokerId,
-    point: &EndPoint,
-    config: &KafkaConfig,
+async fn observe<C: Pinged, F: Future<Output = Dialled<C>>>(
+    connect: impl Fn() -> F,
     detector: &watch::Sender<FailureDetector>,
     clock: &Clock,
 ) -> Infallible {
-    let timeouts = Timeouts::from_config(config).allow_silence();
     let interval = Duration::from_millis(detector.borrow().ping_interval_ms());
-    let ping = ApiVersionsRequest::default();
     loop {
-        match dial(id, &point.host, point.port, &config.peer_security, WATCHER_CLIENT_ID, timeouts)
-            .await
-        {
-            Ok(connection) => {
+        match connect().await {
+            Dialled::Connected(mut connection) => {
                 loop {
                     detector.send_modify(|d| d.on_answer(clock.uptime_ms()));
                     tokio::select! {
-                        () = connection.wait_until_closed() => break,
-                        () = sleep(interval) => {}
+                        biased;
+                        () = connection.wait_for_end() => break,
+                        () = pause(interval) => {}
                     }
-                    if connection.call_with_version(0, &ping).await.is_err() {
+                    if !connection.ping().await {
                         break;
                     }
                 }
 
-                let is_orderly = connection.was_closed_in_order();
+                let is_orderly =
+                    connection.has_ended_in_order() || mutants::is_active(Mutant::ResetIsOrderly);
                 detector.send_modify(|d| d.on_closed(is_orderly, clock.uptime_ms()));
             }
-            Err(error) if error.is_refused() => detector.send_modify(FailureDetector::on_refused),
-            Err(_) => {}
+            Dialled::Refused => detector.send_modify(FailureDetector::on_refused),
+            Dialled::Failed => {}
         }
-        sleep(RECONNECT_BACKOFF).await;
+        pause(RECONNECT_BACKOFF).await;
     }
 }
 
@@ -95,8 +148,9 @@ async fn replace_when_suspected(
             has_warned = false;
             let left_ms = silent_at_ms.unwrap_or(0).saturating_sub(clock.uptime_ms());
             tokio::select! {
+                biased;
                 _ = observed.changed() => {}
-                () = sleep(Duration::from_millis(left_ms)), if silent_at_ms.is_some() => {}
+                () = pause(Duration::from_millis(left_ms)), if silent_at_ms.is_some() => {}
             }
             continue;
         }
@@ -108,7 +162,7 @@ async fn replace_when_suspected(
         };
 
         // the watch of a broker that has shut down ends meanwhile
-        sleep(SUSPICION_BACKOFF).await;
+        pause(SUSPICION_BACKOFF).await;
         if required_wait_ms().is_some() && !std::mem::replace(&mut has_warned, true) {
             warn!(target: LOGGER, "broker {id} does not answer, and keeps its partitions: {why}");
         }

@@ -513,7 +513,14 @@ fn start_services(broker: &Arc<Broker>, net: &Net) {
     let shards = broker.shards();
     let fetchers = Fetchers::new(BrokerId(id), cluster.clone(), shards.clone(), net.threads());
     broker.replicas.fetch_with(fetchers);
-    isr::start(&broker.leadership, cluster.clone(), shards.clone(), broker.metrics.clone());
+    let settings = broker.settings.clone();
+    isr::start(
+        &broker.leadership,
+        settings,
+        cluster.clone(),
+        shards.clone(),
+        broker.metrics.clone(),
+    );
     full_disk::start(cluster.clone(), broker.replicas.clone());
     repair::start(&broker.recovery);
     first_metadata::start(cluster);

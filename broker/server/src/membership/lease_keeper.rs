@@ -1,27 +1,19 @@
 //! Renews this broker's lease in ZooKeeper, and asks the other brokers for vouches when that fails.
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a driver: it times the renewals and starts the tasks that ask"
-)]
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::Duration;
 
-use broker_cluster::dial::{Timeouts, Unreachable};
 use broker_cluster::lease::{self, Lease, Renewal};
-use broker_cluster::replication::fetcher::dial_peer;
-use broker_common::ids::BrokerId;
+use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::zk::json::BrokerInfo;
-use broker_service::service::Broker;
+use broker_service::service::leadership::Leadership;
+use broker_service::service::leadership::shared_lease::SharedLease;
 use broker_storage::metadata::OFFSETS_TOPIC;
-use proto::kafka::extensions::VOUCH_CLIENT_PREFIX;
-use proto::kafka::messages::metadata::MetadataRequest;
+use broker_storage::mutants::{self, Mutant};
 use proto_client::zk_client::ZkClient;
+use proto_runtime::process::pause::pause;
 use proto_status::history::{self, Event, Kind};
-use tokio::task::JoinSet;
-use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::session::Inbox;
@@ -32,28 +24,51 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// Interval of the requests for a vouch.
 const ASK_INTERVAL: Duration = Duration::from_millis(400);
 
-/// Timeout of such a request: a later answer has expired.
-const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+/// The broker whose lease is kept, which is a real or a simulated one.
+pub trait Holder {
+    /// A task that ends when it is dropped.
+    type Task;
+
+    fn leadership(&self) -> &Leadership;
+
+    /// The epoch of this broker's registration.
+    fn epoch(&self) -> BrokerEpoch;
+
+    fn set_epoch(&self, epoch: BrokerEpoch);
+
+    /// Starts a task that runs [`ask_for_vouches`].
+    fn start_asking(&self, peer: BrokerId) -> Self::Task;
+
+    /// Lets this much time not count for the timeouts of the members of groups.
+    fn stop_clock_of_groups(&self, time: Duration);
+}
+
+/// A connection over which this broker asks another one for vouches.
+pub trait Voucher {
+    /// Returns the ids in that broker's answer to Metadata, or `None` if the connection has ended.
+    fn list_brokers(&mut self) -> impl Future<Output = Option<Vec<i32>>>;
+}
 
 /// Starts the lease of a registration that was sent at `sent_ms`, or extends it.
-pub(super) fn record_renewal(broker: &Broker, client: &ZkClient, sent_ms: u64) {
+pub fn record_renewal(lease: &SharedLease, client: &ZkClient, sent_ms: u64) {
     let session_ms = u64::try_from(client.session_timeout().as_millis()).unwrap_or(u64::MAX);
-    broker.lease.with(|lease, now_ms| {
+    lease.with(|lease, now_ms| {
         lease.on_renewed(sent_ms, session_ms);
         lease.on_connected(now_ms);
     });
-    broker.lease.wake_requests();
+    lease.wake_requests();
 }
 
-pub(super) fn record_loss(broker: &Broker) {
-    let epoch = broker.cluster.epoch();
-    broker.lease.with(|lease, _| lease.on_registration_lost(epoch));
-    broker.lease.wake_requests();
+pub fn record_loss(holder: &impl Holder) {
+    let epoch = holder.epoch();
+    let lease = &holder.leadership().lease;
+    lease.with(|lease, _| lease.on_registration_lost(epoch));
+    lease.wake_requests();
 }
 
 /// Keeps the lease of one session. `info`: this broker's registration.
-pub(super) async fn keep(
-    broker: &Arc<Broker>,
+pub async fn keep(
+    holder: &impl Holder,
     client: &ZkClient,
     info: &BrokerInfo,
     inbox: &Inbox,
@@ -62,31 +77,42 @@ pub(super) async fn keep(
         return std::future::pending().await;
     }
     tokio::select! {
-        never = renew(broker, client, info, inbox) => never,
-        never = collect_vouches(broker, client) => never,
+        biased;
+        never = renew(holder, client, info, inbox) => never,
+        never = collect_vouches(holder, client) => never,
     }
 }
 
-async fn renew(broker: &Broker, client: &ZkClient, info: &BrokerInfo, inbox: &Inbox) -> Infallible {
-    let mut shortened = broker.lease.watch_shortened();
+async fn renew(
+    holder: &impl Holder,
+    client: &ZkClient,
+    info: &BrokerInfo,
+    inbox: &Inbox,
+) -> Infallible {
+    let leadership = holder.leadership();
+    let id = BrokerId(leadership.id);
+    let mut shortened = leadership.lease.watch_shortened();
     let mut is_missing = false;
     loop {
-        let sent_ms = broker.lease.now_ms();
-        match lease::renew(client, BrokerId(broker.id), info).await {
+        let sent_ms = leadership.lease.now_ms();
+        match lease::renew(client, id, info).await {
             Ok(Renewal::Held(epoch)) => {
-                broker.cluster.set_epoch(epoch);
-                record_renewal(broker, client, sent_ms);
+                holder.set_epoch(epoch);
+                record_renewal(&leadership.lease, client, sent_ms);
+            }
+            Ok(Renewal::Replaced) if mutants::is_active(Mutant::RenewWhileReplaced) => {
+                record_renewal(&leadership.lease, client, sent_ms);
             }
             Ok(Renewal::Replaced) => {
-                record_loss(broker);
-                match lease::register_again(client, BrokerId(broker.id), info).await {
+                record_loss(holder);
+                match lease::register_again(client, id, info).await {
                     Ok(()) => report_replacement(),
-                    Err(_) => sleep(RETRY_BACKOFF).await,
+                    Err(_) => pause(RETRY_BACKOFF).await,
                 }
                 continue;
             }
             Ok(Renewal::Missing) => {
-                record_loss(broker);
+                record_loss(holder);
                 if !std::mem::replace(&mut is_missing, true) {
                     warn!(
                         "A client has deleted the registration of this broker in ZooKeeper, so others take over its \
@@ -95,14 +121,15 @@ async fn renew(broker: &Broker, client: &ZkClient, info: &BrokerInfo, inbox: &In
                 }
             }
             Err(_) => {
-                sleep(RETRY_BACKOFF).await;
+                pause(RETRY_BACKOFF).await;
                 continue;
             }
         }
 
-        let interval_ms = broker.lease.with(|lease, now| lease.renew_interval_ms(now));
+        let interval_ms = leadership.lease.with(|lease, now| lease.renew_interval_ms(now));
         tokio::select! {
-            () = sleep(Duration::from_millis(interval_ms)) => {}
+            biased;
+            () = pause(Duration::from_millis(interval_ms)) => {}
             () = inbox.wait_for_registration_change() => {}
             _ = shortened.changed() => {}
         }
@@ -117,34 +144,36 @@ fn report_replacement() {
 }
 
 /// Asks each other broker for vouches while the lease is about to end, or has ended.
-async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible {
-    let mut shortened = broker.lease.watch_shortened();
+async fn collect_vouches(holder: &impl Holder, client: &ZkClient) -> Infallible {
+    let leadership = holder.leadership();
+    let mut shortened = leadership.lease.watch_shortened();
     let due_in_ms = || {
-        let lease = &broker.lease;
+        let lease = &leadership.lease;
         lease.with(|lease, now| lease.vouches_due_ms(now).saturating_sub(now))
     };
     loop {
         let wait_ms = due_in_ms();
         if wait_ms > 0 {
             // a lease that waits for the controller names no time
-            let longest_ms = broker.lease.with(|lease, now| lease.renew_interval_ms(now));
+            let longest_ms = leadership.lease.with(|lease, now| lease.renew_interval_ms(now));
             tokio::select! {
-                () = sleep(Duration::from_millis(wait_ms.min(longest_ms))) => {}
+                biased;
+                () = pause(Duration::from_millis(wait_ms.min(longest_ms))) => {}
                 _ = shortened.changed() => {}
             }
             continue;
         }
 
-        let mut asked = BTreeSet::from([broker.id]);
-        let mut tasks = JoinSet::new();
+        let mut asked = BTreeSet::from([leadership.id]);
+        let mut tasks = Vec::new();
         let mut has_ended = false;
         while due_in_ms() == 0 {
-            let image = broker.metadata.load_full();
+            let image = leadership.metadata.load_full();
             for peer in image.nodes.keys().filter(|peer| asked.insert(**peer)) {
-                tasks.spawn(ask_for_vouches(broker.clone(), BrokerId(*peer)));
+                tasks.push(holder.start_asking(BrokerId(*peer)));
             }
 
-            if !broker.lease.is_valid() && !std::mem::replace(&mut has_ended, true) {
+            if !leadership.lease.is_valid() && !std::mem::replace(&mut has_ended, true) {
                 warn!(
                     "The lease of this broker has ended, since ZooKeeper does not answer in time. Requests wait for it, \
                      unless this broker reaches all other replicas in sync"
@@ -153,51 +182,57 @@ async fn collect_vouches(broker: &Arc<Broker>, client: &ZkClient) -> Infallible 
 
             let is_connected = client.state().is_connected();
             if is_connected {
-                broker.lease.with(Lease::on_connected);
+                leadership.lease.with(Lease::on_connected);
             }
 
             // A member must not time out while its heartbeat waits behind slow syncs. Without ZooKeeper, the network may be
             // down. Clients then give up their ids, and their groups would wait for members that were kept.
             let heartbeats_wait =
-                broker.lease.is_renewal_late() && !broker.leadership.may_coordinate(OFFSETS_TOPIC);
+                leadership.lease.is_renewal_late() && !leadership.may_coordinate(OFFSETS_TOPIC);
             if is_connected && heartbeats_wait {
-                if let Some(groups) = broker.coordinators.groups.get() {
-                    groups.stop_clock_for(RETRY_BACKOFF);
-                }
+                holder.stop_clock_of_groups(RETRY_BACKOFF);
             }
 
-            sleep(RETRY_BACKOFF).await;
-            broker.lease.wake_requests();
+            pause(RETRY_BACKOFF).await;
+            leadership.lease.wake_requests();
         }
 
-        if has_ended && broker.lease.is_valid() {
+        if has_ended && leadership.lease.is_valid() {
             info!("The lease of this broker is renewed");
         }
     }
 }
 
-async fn ask_for_vouches(broker: Arc<Broker>, peer: BrokerId) {
+/// Asks one broker for vouches, over the connections that `connect` makes.
+pub async fn ask_for_vouches<V: Voucher, F: Future<Output = Option<V>>>(
+    leadership: &Leadership,
+    peer: BrokerId,
+    connect: impl Fn() -> F,
+) {
     loop {
         // a broker that cannot be asked gives no vouch
-        let _ = ask_over_one_connection(&broker, peer).await;
-        sleep(ASK_INTERVAL).await;
+        if let Some(voucher) = connect().await {
+            ask_over_one_connection(leadership, peer, voucher).await;
+        }
+        pause(ASK_INTERVAL).await;
     }
 }
 
-async fn ask_over_one_connection(broker: &Broker, peer: BrokerId) -> Result<(), Unreachable> {
-    let client_id = format!("{VOUCH_CLIENT_PREFIX}{}", broker.id);
-    let connection =
-        dial_peer(&*broker.cluster, peer, &client_id, Timeouts::of(ASK_TIMEOUT)).await?;
-    let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
+async fn ask_over_one_connection(
+    leadership: &Leadership,
+    peer: BrokerId,
+    mut voucher: impl Voucher,
+) {
+    let lease = &leadership.lease;
     loop {
-        let sent_ms = broker.lease.now_ms();
-        let answer = connection.call(&request).await?;
-        if answer.brokers.iter().any(|one| one.node_id == broker.id) {
-            broker.lease.with(|lease, _| lease.on_vouch(peer, sent_ms));
-        } else if !answer.brokers.is_empty() {
-            broker.lease.with(|lease, _| lease.on_vouch_denied(peer));
+        let sent_ms = lease.now_ms();
+        let Some(brokers) = voucher.list_brokers().await else { return };
+        if brokers.contains(&leadership.id) {
+            lease.with(|lease, _| lease.on_vouch(peer, sent_ms));
+        } else if !brokers.is_empty() {
+            lease.with(|lease, _| lease.on_vouch_denied(peer));
         }
-        broker.lease.wake_requests();
-        sleep(ASK_INTERVAL).await;
+        lease.wake_requests();
+        pause(ASK_INTERVAL).await;
     }
 }

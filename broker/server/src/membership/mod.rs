@@ -3,7 +3,7 @@
 //!
 //! `lifecycle` decides about session and registration, `session_task` carries it out and owns the controller while
 //! this broker has it; `registration` and `election` are what it does in ZooKeeper;
-//! `connect` opens a session, and `session_file` keeps it for the next start; `lease_keeper` renews this broker's lease;
+//! `connect` opens a session, and `session_file` keeps it for the next start; `lease_keeper` renews the lease of `lease_holder`;
 //! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number,
 //! and `former_settings` moves its stored settings; `follower` follows the notifications of changes; `configs`
 //! keeps what /config has, and `users` the passwords among it; `acls` loads the ACLs of clients, `tokens` their
@@ -24,10 +24,11 @@ mod follower;
 pub(crate) mod former_id;
 mod former_settings;
 pub(crate) mod groups;
-mod lease_keeper;
+mod lease_holder;
+pub mod lease_keeper;
 pub mod lifecycle;
 pub mod registration;
-pub(crate) mod session;
+pub mod session;
 pub(crate) mod session_file;
 pub(crate) mod session_task;
 pub(crate) mod tokens;

@@ -23,7 +23,7 @@ pub(super) type Waiter = oneshot::Sender<QueueMarks>;
 
 /// Paths whose watches have fired, each once however often it did.
 #[derive(Debug, Default)]
-pub(crate) struct Inbox {
+pub struct Inbox {
     state: Mutex<State>,
     changed: Notify,
     /// the lease must not wait in line behind the controller's work
@@ -175,7 +175,8 @@ impl Inbox {
         }
     }
 
-    fn push_event(&self, event: ZkEvent) {
+    /// Takes one event of the session.
+    pub fn push_event(&self, event: ZkEvent) {
         let mut state = self.lock();
         match event {
             ZkEvent::Watch(event) => {

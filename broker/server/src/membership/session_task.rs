@@ -382,7 +382,7 @@ impl ClusterMembership {
         }
 
         if self.info.lease.is_some() {
-            lease_keeper::record_renewal(&self.broker, client, sent_ms);
+            lease_keeper::record_renewal(&self.broker.lease, client, sent_ms);
         }
 
         self.broker.cluster.set_epoch(epoch);

@@ -114,8 +114,17 @@ impl Broker {
             replicas.clone(),
             metrics.clone(),
         ));
-        let leadership = Arc::new(Leadership::new(&cluster, settings.clone()));
-        let lease = leadership.lease.clone();
+        let lease_ms = settings.config().lease_ms().unwrap_or(0);
+        let lease = Arc::new(SharedLease::new(lease_ms, Clock::start()));
+        let topics = settings.clone();
+        let leadership = Arc::new(Leadership {
+            id: cluster.id,
+            lease: lease.clone(),
+            metadata: cluster.metadata.clone(),
+            min_isr: Box::new(move |topic| {
+                usize::try_from(topics.topic_config(topic).min_insync_replicas).unwrap_or(1)
+            }),
+        });
         let coordinators = Arc::new(Coordinators::new(
             cluster.clone(),
             settings.clone(),

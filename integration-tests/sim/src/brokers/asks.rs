@@ -81,8 +81,8 @@ pub(super) enum Answer {
     /// what it still leads
     ShutDown(Result<Vec<TopicPartition>, ErrorCode>),
     Pong,
-    /// `None`: the metadata lists other brokers, and not the asker
-    Vouch(Option<bool>),
+    /// the ids in the metadata, for a broker that asks for a vouch
+    Brokers(Vec<i32>),
     /// broker and leader epoch
     Leader(Option<(i32, i32)>),
     Produced(Result<i64, ErrorCode>),

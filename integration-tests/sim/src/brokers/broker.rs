@@ -1,7 +1,7 @@
 //! One simulated broker: what its process has, and how it starts and ends.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,6 +16,8 @@ use broker_cluster::txn::coordinator::TransactionCoordinator;
 use broker_common::clock::Clock;
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
+use broker_service::service::leadership::Leadership;
+use broker_service::service::leadership::shared_lease::WatcherGuard;
 use broker_storage::fetch::session::FetchSessions;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::{AppendCondition, AppendItem, Appended, SimShard};
@@ -34,7 +36,7 @@ use super::coordinators::{Coordinator, Which};
 use super::disk::Volume;
 use super::facts::Seen;
 use super::groups;
-use super::lease::{SharedLease, Voucher};
+use super::lease::SimHolder;
 use super::local_logs::{SimLogs, describe_logs};
 use super::net::{Party, Purpose};
 use super::plan::{MS, SECOND};
@@ -103,12 +105,11 @@ pub(super) struct Process {
     /// controller in this epoch
     pub(super) rules: Option<ControllerEpoch>,
     pub(super) channels: BTreeMap<BrokerId, Channel>,
-    pub(super) lease: Rc<SharedLease>,
-    pub(super) vouchers: BTreeMap<BrokerId, Voucher>,
+    pub(super) leadership: Arc<Leadership>,
     /// by the broker that is watched
     pub(super) watchers: BTreeMap<BrokerId, Watcher>,
     /// the connections over which others watch this one
-    pub(super) watched_over: BTreeSet<u64>,
+    pub(super) watched_over: BTreeMap<u64, WatcherGuard>,
     /// the tasks' connections, by their numbers
     pub(super) wires: BTreeMap<u64, UnboundedSender<News>>,
     pub(super) withdrawals: Withdrawals,
@@ -186,6 +187,7 @@ impl World {
         self.log(|| format!("broker {} starts", index + 1));
         let clock = Arc::new(AtomicU64::new(self.now / MS));
         let max_lag = Duration::from_millis(self.plan.max_lag_ms);
+        let leadership = self.new_leadership(index);
         let (node, limits) = (&mut self.nodes[index], &self.plan.limits);
         let is_key_added = self.plan.adds_key_after_power_cut && node.volume.has_lost_power;
         let syncs_first = self.plan.syncs_first() || is_key_added;
@@ -193,7 +195,6 @@ impl World {
         let (id, life) = (id_of(index), node.lives);
         let shared = Shared::default();
         shared.set_time(MORNING_MS + (self.now / MS) as i64);
-        let lease = SharedLease::new(self.plan.lease_ms);
         let logs = Rc::new(SimLogs::new(inventory, shared.clone()));
         let stop = Rc::new(Notify::new());
         let member = Member {
@@ -201,8 +202,11 @@ impl World {
             seed: self.plan.seed ^ (id.get() as u64) << 32 ^ life << 40,
             session_ms: self.plan.session_timeout_ms(),
             lease_ms: self.plan.lease_ms,
-            lease: lease.clone(),
-            epoch: BrokerEpoch::NONE.into(),
+            holder: SimHolder {
+                leadership: leadership.clone(),
+                epoch: BrokerEpoch::NONE.into(),
+                shared: shared.clone(),
+            },
             former: node.stored_session.clone().filter(|_| node.volume.has_session),
             dirs,
             ids: OnceCell::new(),
@@ -237,10 +241,9 @@ impl World {
             errands: BTreeMap::new(),
             rules: None,
             channels: BTreeMap::new(),
-            lease,
-            vouchers: BTreeMap::new(),
+            leadership,
             watchers: BTreeMap::new(),
-            watched_over: BTreeSet::new(),
+            watched_over: BTreeMap::new(),
             wires: BTreeMap::new(),
             withdrawals: Withdrawals::default(),
             healer: Healer::default(),
@@ -451,12 +454,11 @@ impl World {
                     self.serve(node, asker, ask);
                 }
             }
-            Output::RegisteredAgain(epoch) => {
+            Output::NewEpoch(epoch) => {
                 process.epoch = epoch;
                 self.log(|| format!("broker {} registered again, epoch {epoch}", node + 1));
                 self.coverage.happened("replaced broker registered again");
             }
-            Output::AskForVouches => self.ask_for_vouches(node),
             Output::KeepsLeading(kept) => self.cancel_handovers(node, kept),
             Output::Elected(epoch) => {
                 process.rules = Some(epoch);

@@ -173,7 +173,6 @@ impl World {
 
     /// A broker that is to take over from one that it has vouched for waits until the vouch has expired.
     pub(super) fn control_asked(&mut self, node: usize, asker: Asker, request: ControlRequest) {
-        let now_ms = self.now / MS;
         let is_misdirected = self.is_misdirected(asker.0);
         let Some(process) = self.at(node) else { return };
 
@@ -187,8 +186,9 @@ impl World {
 
         let wait_ms = match &request {
             ControlRequest::LeaderAndIsr(request) => {
-                let mut lease = process.lease.machine.borrow_mut();
-                lease.before_leader_and_isr(id_of(node), request, now_ms)
+                let lease = &process.leadership.lease;
+                lease
+                    .with(|lease, now_ms| lease.before_leader_and_isr(id_of(node), request, now_ms))
             }
             _ => 0,
         };
@@ -240,21 +240,23 @@ impl World {
                     })
                     .collect();
                 if let Some(process) = self.at(node) {
-                    process.lease.machine.borrow_mut().on_leader_and_isr(epoch);
+                    process.leadership.lease.with(|lease, _| lease.on_leader_and_isr(epoch));
                 }
                 results
             }
             ControlRequest::UpdateMetadata(request) => {
                 if let Some(process) = self.at(node) {
-                    process.image = process.image.with_update(&request).0.into();
+                    process.leadership.metadata.update(&request);
+                    process.image = process.leadership.metadata.load_full();
                     process.on_metadata(node);
                     let live = process.image.nodes.keys().copied().map(BrokerId).collect();
                     process.shard.set_live_brokers(live);
-                    let mut lease = process.lease.machine.borrow_mut();
-                    lease.on_update_metadata();
-                    lease.forget_proposals(|tp| {
-                        let known = process.image.partition(&tp.topic, tp.partition)?;
-                        Some(known.partition_epoch)
+                    process.leadership.lease.with(|lease, _| {
+                        lease.on_update_metadata();
+                        lease.forget_proposals(|tp| {
+                            let known = process.image.partition(&tp.topic, tp.partition)?;
+                            Some(known.partition_epoch)
+                        });
                     });
                 }
                 let unassigned = self.at(node).map(|one| one.fence.find_unassigned(&request));

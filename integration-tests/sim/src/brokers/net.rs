@@ -42,8 +42,6 @@ pub(super) enum Purpose {
     Isr,
     /// of one of the broker's own tasks
     Wire,
-    /// to this broker, for vouches
-    Vouch(BrokerId),
     /// to the controller, by a broker that wants to stop
     Stop,
     /// to a leader or a coordinator, for transactions

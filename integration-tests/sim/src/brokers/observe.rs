@@ -361,8 +361,7 @@ impl World {
             let broker = broker as i32 + 1;
             return self.see(&Seen::TakenForDead { broker, lives });
         }
-        let now_ms = self.now / MS;
-        let has_lapsed = |one: &mut Process| one.lease.machine.borrow().valid_until_ms() <= now_ms;
+        let has_lapsed = |one: &mut Process| !one.leadership.lease.is_valid();
         if self.at(broker).is_some_and(has_lapsed) {
             self.see(&Seen::LeaseLapses { broker });
         }

@@ -388,8 +388,9 @@ impl World {
         for event in process.shard.take_isr_events() {
             if let IsrEvent::Wanted(wanted) = event {
                 let asked = &wanted.proposal;
-                let mut lease = process.lease.machine.borrow_mut();
-                lease.on_isr_proposed(&wanted.partition, asked.partition_epoch, &asked.isr);
+                process.leadership.lease.with(|lease, _| {
+                    lease.on_isr_proposed(&wanted.partition, asked.partition_epoch, &asked.isr);
+                });
                 process.isr.wanted.push(wanted);
             }
         }
@@ -491,7 +492,7 @@ impl World {
                 .shard
                 .run_on(&partition, move |hosted| Ok(hosted.on_isr_answer(&proposal, answer)));
             if let Ok(IsrChangeResult::Refused) = outcome {
-                process.lease.machine.borrow_mut().on_isr_refused(&partition, &change);
+                process.leadership.lease.with(|lease, _| lease.on_isr_refused(&partition, &change));
             }
             if let Ok(IsrChangeResult::Again(proposal)) = outcome {
                 again.push(RequestedIsrChange { partition, proposal });

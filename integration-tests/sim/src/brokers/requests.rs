@@ -3,6 +3,7 @@
 use broker_cluster::replication::sim::LeaderAnswer;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
+use broker_service::service::leadership::shared_lease::WatcherGuard;
 use proto::kafka::ErrorCode;
 
 use super::asks::{Answer, Ask, Asker};
@@ -48,15 +49,11 @@ impl World {
             }
             Ask::Control(request) => return self.control_asked(node, asker, request),
             Ask::Ping => {
-                process.watched_over.insert(asker.0);
+                let guard = || WatcherGuard(process.leadership.lease.clone());
+                process.watched_over.entry(asker.0).or_insert_with(guard);
                 Answer::Pong
             }
-            Ask::Vouch(peer) => {
-                let mut lease = process.lease.machine.borrow_mut();
-                let is_listed = process.image.nodes.contains_key(&peer.get());
-                let is_denied = !is_listed && !process.image.nodes.is_empty();
-                Answer::Vouch((!is_denied).then(|| is_listed && lease.vouch_for(peer, now_ms)))
-            }
+            Ask::Vouch(peer) => Answer::Brokers(self.answer_vouch(node, peer)),
             Ask::Leader(_) if !may_serve => Answer::Leader(None),
             Ask::Produce { partition, records, .. } if !may_serve => {
                 process.shard.record_refusal(&partition, &records);
@@ -149,7 +146,6 @@ impl World {
             Purpose::Fetcher(leader) => self.fetcher_dialled(node, leader, tried),
             Purpose::Isr => self.isr_dialled(node, tried),
             Purpose::Wire => self.tell_wire(node, conn, News::Dialled(tried)),
-            Purpose::Vouch(peer) => self.voucher_dialled(node, peer, tried),
             Purpose::ZooKeeper(session) => self.session_dialled(session, conn, tried),
             Purpose::Transactions(id) => self.errands_dialled(node, id, conn, tried),
             Purpose::ShareState => self.state_call_dialled(node, conn, tried),
@@ -179,7 +175,6 @@ impl World {
             Purpose::Fetcher(leader) => self.fetcher_broken(node, leader, conn),
             Purpose::Isr => self.isr_broken(node),
             Purpose::Wire => self.tell_wire(node, conn, News::Ended { is_orderly }),
-            Purpose::Vouch(peer) => self.voucher_broken(node, peer),
             Purpose::ZooKeeper(session) => self.session_disconnected(session, conn),
             Purpose::Transactions(id) => self.errands_broken(node, id, conn),
             Purpose::ShareState => {
@@ -207,7 +202,6 @@ impl World {
                 self.fetch_answered(node, leader, number, answer);
             }
             (Purpose::Wire, answer) => self.tell_wire(node, conn, News::Answered(Box::new(answer))),
-            (Purpose::Vouch(peer), Answer::Vouch(yes)) => self.vouch_answered(node, peer, yes),
             (Purpose::Isr, Answer::Isr(answer)) => self.isrs_answered(node, answer),
             (Purpose::Transactions(id), answer) => self.errand_answered(node, id, number, answer),
             (Purpose::ShareState, answer) => self.state_call_answered(node, conn, answer),

@@ -2,7 +2,7 @@
 //! broker's own code. The loops are those of its `session_task`, which waits with `select!` where the world here chooses
 //! the order.
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -11,8 +11,10 @@ use std::time::Duration;
 
 use broker::membership::controller_watch::{DeadController, look_up_controller};
 use broker::membership::election::{self, ElectionResult};
+use broker::membership::lease_keeper;
 use broker::membership::lifecycle::{Lifecycle, Next, Seen};
 use broker::membership::registration::{Registration, register};
+use broker::membership::session::Inbox;
 use broker_cluster::controller::driver::{ActiveController, ControlLoss};
 use broker_cluster::controller::{
     self, BrokerTransport, ControlRequest, Election, LiveBroker, Rules, SubmittedIsrChange,
@@ -33,7 +35,7 @@ use proto_client::zk_client::{ByHand, Credentials, Error, ZkClient};
 use proto_runtime::process::pause::pause;
 use tokio::sync::{Notify, oneshot};
 
-use super::lease::SharedLease;
+use super::lease::SimHolder;
 use super::local_logs::SimLogs;
 use super::task::{Spawned, Task};
 use super::wires;
@@ -96,8 +98,7 @@ pub(super) enum Output {
     Registers(Credentials),
     Registered(BrokerEpoch, Credentials),
     /// with this broker epoch, in the same session
-    RegisteredAgain(BrokerEpoch),
-    AskForVouches,
+    NewEpoch(BrokerEpoch),
     /// the handovers of these partitions, with their leader epochs, are off
     KeepsLeading(Vec<(TopicPartition, LeaderEpoch)>),
     /// controller, in this epoch
@@ -127,6 +128,8 @@ pub(super) struct Line {
     sessions: u64,
     /// of the last session
     client: Option<ZkClient>,
+    /// of the last session
+    inbox: Arc<Inbox>,
     tasks: Vec<Weak<RefCell<Task>>>,
 }
 
@@ -179,6 +182,10 @@ impl Shared {
         self.0.borrow().client.clone()
     }
 
+    pub(super) fn inbox(&self) -> Arc<Inbox> {
+        self.0.borrow().inbox.clone()
+    }
+
     pub(super) fn out(&self, output: Output) {
         self.0.borrow_mut().outputs.push(output);
     }
@@ -222,6 +229,7 @@ impl Shared {
         let session = Session::new(config, now_ms);
         let (client, by_hand) = ByHand::new(&session);
         line.client = Some(client.clone());
+        line.inbox = Arc::default();
         line.inputs.retain(|input| {
             matches!(input, Input::ChangeIsr { .. } | Input::ControlledShutdown { .. })
         });
@@ -310,9 +318,7 @@ pub(super) struct Member {
     pub(super) session_ms: u64,
     /// `failover.lease.ms`
     pub(super) lease_ms: u64,
-    pub(super) lease: Rc<SharedLease>,
-    /// of its registration
-    pub(super) epoch: Cell<BrokerEpoch>,
+    pub(super) holder: SimHolder,
     /// the session that a former run has left
     pub(super) former: Option<Credentials>,
     pub(super) logs: Rc<SimLogs>,
@@ -374,13 +380,14 @@ impl Member {
                     self.register(client, elections).await
                 }
                 (Next::Serve, Some(client)) => {
+                    let (info, inbox) = (self.info(), self.shared.inbox());
                     tokio::select! {
                         biased;
                         () = self.serve(client) => {}
-                        never = self.keep_lease(client) => match never {},
+                        never = lease_keeper::keep(&self.holder, client, &info, &inbox) => match never {},
                         never = elections.keep(client, &*self.logs) => match never {},
                     }
-                    self.record_loss();
+                    lease_keeper::record_loss(&self.holder);
                     Seen::Ended
                 }
                 (_, _) => {
@@ -456,8 +463,8 @@ impl Member {
                 if let Some(Err(e)) = self.ids.get().map(IdNotes::write) {
                     return Seen::Failed(e.to_string());
                 }
-                self.record_renewal(sent_ms);
-                self.epoch.set(epoch);
+                lease_keeper::record_renewal(&self.holder.leadership.lease, client, sent_ms);
+                self.holder.epoch.set(epoch);
                 let registered = Output::Registered(epoch, client.session());
                 self.shared.out(registered);
                 Seen::Registered

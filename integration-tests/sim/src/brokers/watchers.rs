@@ -9,7 +9,6 @@ use broker_service::service::leadership::broker_watch::{Dialled, Pinged, watch_o
 
 use super::asks::Ask;
 use super::net::ConnectOutcome;
-use super::plan::MS;
 use super::session::{Input, Shared};
 use super::task::Spawned;
 use super::wires::Wire;
@@ -80,10 +79,7 @@ impl World {
     pub(super) fn server_saw_close(&mut self, node: usize, conn: u64) {
         let now = self.now;
         let Some(process) = self.at(node) else { return };
-        if process.watched_over.remove(&conn) {
-            process.lease.on_watcher_lost(now / MS);
-            self.settle(node);
-        } else if process.shares.on_disconnect(now, conn) {
+        if process.watched_over.remove(&conn).is_some() || process.shares.on_disconnect(now, conn) {
             self.settle(node);
         }
     }

@@ -4,11 +4,10 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 
-use broker_common::zk::paths;
 use bytes::{Bytes, BytesMut};
 use proto::buf::Reader;
 use proto::zk::client::{Event, Session, SessionState};
-use proto_client::zk_client::ByHand;
+use proto_client::zk_client::{ByHand, ZkEvent};
 use zk_service::core::io::{Input, Output};
 use zk_service::core::{Server, Settings};
 use zk_service::ids::{ConnId, Now, Zxid};
@@ -248,6 +247,7 @@ impl World {
         link.by_hand.submit_pending_calls(&mut link.session, now);
         let (mut dials, mut hangs_up, mut inputs, mut is_busy) = (false, false, Vec::new(), false);
         let mut notifications = Vec::new();
+        let mut watches = Vec::new();
         loop {
             link.by_hand.publish_status(&link.session);
             let Some(event) = link.session.poll_event() else {
@@ -265,7 +265,10 @@ impl World {
                     SessionState::Expired | SessionState::Closed | SessionState::AuthFailed,
                 ) => inputs.push(session::Input::SessionEnded),
                 Event::State(_) => {}
-                Event::Watch(event) => inputs.push(session::Input::Changed(event.path)),
+                Event::Watch(event) => {
+                    inputs.push(session::Input::Changed(event.path.clone()));
+                    watches.push(event);
+                }
                 Event::Reply { id, result, .. } => link.by_hand.answer(id, result),
             }
         }
@@ -309,11 +312,10 @@ impl World {
         if let Some((node, life)) = owner {
             // a session that was closed by the next one's beginning is of no interest
             if let Some(process) = self.process_mut(node, life).filter(|p| p.session == id) {
+                for event in watches {
+                    process.shared.inbox().push_event(ZkEvent::Watch(event));
+                }
                 for input in inputs {
-                    if matches!(&input, session::Input::Changed(path) if paths::broker_of(path).is_some())
-                    {
-                        process.lease.registration_changed.notify_one();
-                    }
                     process.shared.push(input);
                 }
             }

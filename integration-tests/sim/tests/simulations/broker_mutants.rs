@@ -241,6 +241,15 @@ fn leader_resumes_before_it_knows_its_partitions() {
 }
 
 #[test]
+fn replaced_leader_renews_its_lease() {
+    is_found(
+        Mutant::RenewWhileReplaced,
+        "replaced-leader",
+        &["ReplacedLeaderIsSilent", "ReplacedCoordinatorIsSilent", "Heals"],
+    );
+}
+
+#[test]
 #[ignore = "further seeds"]
 fn successor_ignores_its_vouch() {
     is_found(

@@ -9,7 +9,7 @@
 pub mod broker_watch;
 pub mod full_disk;
 pub mod isr;
-pub(crate) mod shared_lease;
+pub mod shared_lease;
 
 use std::sync::Arc;
 
@@ -17,37 +17,32 @@ use broker_common::ids::BrokerId;
 use broker_storage::metadata::{MetadataCache, PartitionImage};
 
 use self::shared_lease::SharedLease;
-use super::cluster::ClusterView;
-use super::settings::LiveSettings;
+
+/// Returns a topic's `min.insync.replicas`.
+type MinIsr = Box<dyn Fn(&str) -> usize + Send + Sync>;
 
 /// Judges by the lease and the metadata whether this broker may act as a leader.
 pub struct Leadership {
-    id: i32,
-    pub(crate) lease: Arc<SharedLease>,
-    metadata: Arc<MetadataCache>,
-    settings: Arc<LiveSettings>,
+    pub id: i32,
+    pub lease: Arc<SharedLease>,
+    pub metadata: Arc<MetadataCache>,
+    pub min_isr: MinIsr,
 }
 
 impl Leadership {
-    pub(super) fn new(cluster: &ClusterView, settings: Arc<LiveSettings>) -> Self {
-        let lease = Arc::new(SharedLease::new(settings.config().lease_ms().unwrap_or(0)));
-        Self { id: cluster.id, lease, metadata: cluster.metadata.clone(), settings }
-    }
-
     /// Whether this broker can be sure that no other has replaced it as the partition's leader.
-    pub(crate) fn may_lead(&self, topic: &str, partition: &PartitionImage) -> bool {
+    pub fn may_lead(&self, topic: &str, partition: &PartitionImage) -> bool {
         if self.lease.is_valid() {
             return true;
         }
 
-        let min_isr =
-            usize::try_from(self.settings.topic_config(topic).min_insync_replicas).unwrap_or(1);
+        let min_isr = (self.min_isr)(topic);
         self.lease
             .with(|lease, now| lease.may_lead(BrokerId(self.id), topic, partition, min_isr, now))
     }
 
     /// As [`Self::may_lead`], for a partition by its index.
-    pub(crate) fn may_acknowledge(&self, topic: &str, index: i32) -> bool {
+    pub fn may_acknowledge(&self, topic: &str, index: i32) -> bool {
         if self.lease.is_valid() {
             return true;
         }

@@ -20,12 +20,12 @@ pub struct SharedLease {
 }
 
 impl SharedLease {
-    pub(super) fn new(announced_ms: u64) -> Self {
+    pub fn new(announced_ms: u64, clock: Clock) -> Self {
         let lease = Lease::new(announced_ms);
         Self {
             valid_until_ms: AtomicU64::new(lease.valid_until_ms()),
             lease: Mutex::new(lease),
-            clock: Clock::start(),
+            clock,
             shortened: watch::Sender::new(()),
             news: watch::Sender::new(()),
         }
@@ -40,7 +40,7 @@ impl SharedLease {
     }
 
     /// See [`Lease::is_lost`].
-    pub(crate) fn is_lost(&self) -> bool {
+    pub fn is_lost(&self) -> bool {
         !self.is_valid() && self.with(|lease, _| lease.is_lost())
     }
 
@@ -86,7 +86,7 @@ impl SharedLease {
 
 /// Lives as long as a watcher's connection to this broker.
 #[derive(Debug)]
-pub(crate) struct WatcherGuard(pub(crate) Arc<SharedLease>);
+pub struct WatcherGuard(pub Arc<SharedLease>);
 
 impl Drop for WatcherGuard {
     fn drop(&mut self) {

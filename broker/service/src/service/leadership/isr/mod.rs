@@ -74,6 +74,7 @@ enum Unanswered {
 /// Once, before leaders have followers. Within a tokio runtime.
 pub fn start(
     leadership: &Leadership,
+    settings: Arc<LiveSettings>,
     cluster: Arc<ClusterView>,
     shards: Shards,
     metrics: Arc<Metrics>,
@@ -81,7 +82,7 @@ pub fn start(
     if let Some(events) = shards.take_isr_events() {
         let sender = IsrSender {
             lease: leadership.lease.clone(),
-            settings: leadership.settings.clone(),
+            settings,
             cluster,
             shards,
             metrics,

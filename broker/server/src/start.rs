@@ -45,7 +45,9 @@ use crate::addresses::{
     broker_info, check_advertised, check_end_points, dial_advertised, is_no_zookeeper,
     localhost_warning, wait_for_own_hosts,
 };
+use crate::membership::broker_host::BrokerHost;
 use crate::membership::connect::{self, ConnectError};
+use crate::membership::session::Inbox;
 use crate::membership::session_task::ClusterMembership;
 use crate::membership::{acls, clock_check, configs, tokens, users};
 use crate::monitor;
@@ -252,8 +254,9 @@ async fn run_broker(
     let (net_stop, net_stopped) = watch::channel(false);
     // other brokers and the controller may call as soon as the registration is seen
     net.serve(&broker, &net_stopped);
-    let session_dir = membership.log_dir.clone();
-    let membership = spawn_task(membership.run(events));
+    let session_dir = membership.host.log_dir.clone();
+    let inbox = Inbox::spawn(events, broker.metrics.clone(), membership.client.reach());
+    let membership = spawn_task(membership.run(inbox));
     let end = tokio::select! {
         started = wait_until_started(&broker, is_started) => {
             started?;
@@ -321,7 +324,7 @@ async fn watch_dir_failures(
 struct PreparedBroker {
     broker: Arc<Broker>,
     net: Net,
-    membership: ClusterMembership,
+    membership: ClusterMembership<BrokerHost, BrokerLogs>,
     events: ZkEvents,
     stop: watch::Sender<bool>,
     is_started: oneshot::Receiver<Result<(), String>>,
@@ -481,17 +484,25 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
         inventory,
         failed_dirs: failures.clone(),
     };
-    let membership = ClusterMembership {
-        elections: Arc::new(logs.elections().into()),
-        logs: Arc::new(logs),
+    let logs = Arc::new(logs);
+    let session_timeout = client_config.session_timeout;
+    let host = BrokerHost {
         broker: broker.clone(),
-        client,
         client_config,
         cluster,
-        info,
         log_dir: first_dir,
+        logs: logs.clone(),
         boot: Some(boot),
         ids: Some(ids),
+        store_error: None,
+    };
+    let membership = ClusterMembership {
+        host,
+        client,
+        session_timeout,
+        info,
+        elections: logs.elections(),
+        logs,
         commands,
         stop: stopped,
         started: Some(started),

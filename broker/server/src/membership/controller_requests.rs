@@ -3,16 +3,16 @@
 use broker_cluster::controller::Event;
 use broker_cluster::controller::driver::{ActiveController, ControlLoss};
 use broker_cluster::controller::request::ControllerRequest;
-use broker_service::service::roles::controller_channels::Channels;
 use tokio::sync::mpsc;
 
+use super::host::QueuedTransport;
 use super::session::{Inbox, Waiter};
 
 /// Without an `active` controller, only requests for metrics and to catch up are answered.
 /// `events` is the length of the controller's queue.
 pub(super) async fn handle_request(
     command: ControllerRequest,
-    active: Option<&mut ActiveController<Channels>>,
+    active: Option<&mut ActiveController<impl QueuedTransport>>,
     events: usize,
     inbox: &Inbox,
 ) -> Result<(), ControlLoss> {
@@ -62,7 +62,7 @@ pub(super) async fn handle_request(
 /// Lets the controller handle the brokers' answers in `queue`, and gives the waiter a mark in each broker's queue.
 pub(super) async fn answer_waiter(
     waiter: Waiter,
-    active: Option<&mut ActiveController<Channels>>,
+    active: Option<&mut ActiveController<impl QueuedTransport>>,
     queue: &mut mpsc::Receiver<Event>,
 ) -> Result<(), ControlLoss> {
     let Some(controller) = active else {

@@ -1,14 +1,10 @@
 //! Each other broker watches the controller. When the controller's lease has ended, another one is elected at once, and not
 //! when its ZooKeeper session ends. The later controller epoch fences the former controller's writes and requests.
 
-use std::sync::Arc;
-
 use broker_cluster::controller::LiveBroker;
 use broker_common::ids::{BrokerEpoch, BrokerId};
 use broker_common::zk::json::{self, BrokerInfo};
 use broker_common::zk::{access, paths};
-use broker_service::service::Broker;
-use broker_service::service::leadership::broker_watch;
 use proto_client::zk_client::{Error, ZkClient};
 use tracing::warn;
 
@@ -22,12 +18,12 @@ pub struct DeadController {
     pub broker_epoch: BrokerEpoch,
 }
 
-/// Resolves when the controller of this moment is replaced, which may be never.
-pub(crate) async fn wait_for_controller_death(
-    client: ZkClient,
-    broker: Arc<Broker>,
+/// Resolves when the controller of this moment is replaced, which may be never. `watch` resolves when a broker is replaced.
+pub async fn wait_for_controller_death<F: Future<Output = ()>>(
+    client: &ZkClient,
+    watch: impl FnOnce(LiveBroker) -> F,
 ) -> DeadController {
-    let (controller, info) = match look_up_controller(&client).await {
+    let (controller, info) = match look_up_controller(client).await {
         Ok(Some(found)) => found,
         Ok(None) => return std::future::pending().await,
         Err(e) => {
@@ -36,14 +32,12 @@ pub(crate) async fn wait_for_controller_death(
         }
     };
 
-    let config = Arc::clone(&broker.config());
-    let watched = LiveBroker { id: controller.id, epoch: controller.broker_epoch, info };
-    broker_watch::wait_until_replaced(&client, &config, &watched).await;
+    watch(LiveBroker { id: controller.id, epoch: controller.broker_epoch, info }).await;
     controller
 }
 
 /// The controller, and where it listens. Returns `None` if no broker is controller, or if the controller is leaving.
-pub async fn look_up_controller(
+async fn look_up_controller(
     client: &ZkClient,
 ) -> Result<Option<(DeadController, BrokerInfo)>, Error> {
     let Some((data, controller)) = access::get(client, paths::CONTROLLER, false).await? else {

@@ -27,10 +27,10 @@ use super::session::Inbox;
 const RETRY_PAUSE: Duration = Duration::from_secs(3);
 
 /// The follower of one session.
-pub(super) struct Follower<'a> {
-    client: &'a ZkClient,
+pub(super) struct Follower {
+    client: ZkClient,
     broker: Arc<Broker>,
-    inbox: &'a Inbox,
+    inbox: Arc<Inbox>,
     folders: Vec<&'static str>,
     /// Folders whose last look has failed, so they may have no watch.
     failed: BTreeSet<&'static str>,
@@ -39,8 +39,8 @@ pub(super) struct Follower<'a> {
     retry_at: Instant,
 }
 
-impl<'a> Follower<'a> {
-    pub(super) async fn start(client: &'a ZkClient, broker: Arc<Broker>, inbox: &'a Inbox) -> Self {
+impl Follower {
+    pub(super) async fn start(client: ZkClient, broker: Arc<Broker>, inbox: Arc<Inbox>) -> Self {
         let mut folders = vec![paths::CONFIG_CHANGES];
         folders.extend(broker.access.acls.iter().flat_map(|_| CHANGE_FOLDERS));
         folders.extend(broker.access.tokens.iter().map(|_| TOKEN_CHANGES));
@@ -85,8 +85,8 @@ impl<'a> Follower<'a> {
     }
 
     /// Waits for a session timeout, and then reads the zxid of each folder's last change of children.
-    pub(super) fn probe(&self) -> impl Future<Output = BTreeMap<&'static str, i64>> + use<'a> {
-        let client = self.client;
+    pub(super) fn probe(&self) -> impl Future<Output = BTreeMap<&'static str, i64>> + use<> {
+        let client = self.client.clone();
         let folders = self.folders.clone();
         let pause = self.broker.config().zookeeper_session_timeout();
         async move {
@@ -130,12 +130,12 @@ impl<'a> Follower<'a> {
         }
 
         // After an error, the znodes stay unknown until the next round.
-        let _ = configs::retry_clients(self.client, &self.broker).await;
+        let _ = configs::retry_clients(&self.client, &self.broker).await;
         if let Some(acls) = &self.broker.access.acls {
-            let _ = acls.retry_unreadable(self.client).await;
+            let _ = acls.retry_unreadable(&self.client).await;
         }
         if let Some(tokens) = &self.broker.access.tokens {
-            let _ = tokens.retry_unreadable(self.client).await;
+            let _ = tokens.retry_unreadable(&self.client).await;
         }
         self.retry_at = Instant::now() + RETRY_PAUSE;
     }
@@ -155,19 +155,19 @@ impl<'a> Follower<'a> {
         self.listed.insert(folder, stat.pzxid);
 
         self.apply_until(folder, &stat).await?;
-        purge(self.client, folder, names).await
+        purge(&self.client, folder, names).await
     }
 
     async fn apply_until(&self, folder: &'static str, stat: &Stat) -> Result<(), Error> {
         let applied = &self.broker.settings.applied_notifications;
-        let notifications = applied.read_later(self.client, folder, stat).await?;
+        let notifications = applied.read_later(&self.client, folder, stat).await?;
         let is_whole = notifications.is_none();
         match self.apply(folder, notifications).await {
             // A notification that was written by hand may name an impossible path.
             Err(_) if !is_whole => self.apply(folder, None).await?,
             applied => applied?,
         }
-        applied.set(folder, Position::at_end(self.client, stat));
+        applied.set(folder, Position::at_end(&self.client, stat));
         Ok(())
     }
 

@@ -1,6 +1,5 @@
 //! The real broker's side of `lease_keeper`: its tasks, and its connections to other brokers.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use broker_cluster::dial::Timeouts;
@@ -13,28 +12,29 @@ use proto::kafka::messages::metadata::MetadataRequest;
 use proto_client::kafka_client::Connection;
 use tokio::task::JoinSet;
 
+use super::broker_host::BrokerHost;
 use super::lease_keeper::{Holder, Voucher, ask_for_vouches};
 
 /// Timeout of a request for a vouch: a later answer has expired.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Holder for Arc<Broker> {
+impl Holder for BrokerHost {
     type Task = JoinSet<()>;
 
     fn leadership(&self) -> &Leadership {
-        &self.leadership
+        &self.broker.leadership
     }
 
     fn epoch(&self) -> BrokerEpoch {
-        self.cluster.epoch()
+        self.broker.cluster.epoch()
     }
 
     fn set_epoch(&self, epoch: BrokerEpoch) {
-        self.cluster.set_epoch(epoch);
+        self.broker.cluster.set_epoch(epoch);
     }
 
     fn start_asking(&self, peer: BrokerId) -> JoinSet<()> {
-        let broker = self.clone();
+        let broker = self.broker.clone();
         let mut task = JoinSet::new();
         task.spawn(async move {
             ask_for_vouches(&broker.leadership, peer, || connect(&broker, peer)).await;
@@ -43,7 +43,7 @@ impl Holder for Arc<Broker> {
     }
 
     fn stop_clock_of_groups(&self, time: Duration) {
-        if let Some(groups) = self.coordinators.groups.get() {
+        if let Some(groups) = self.broker.coordinators.groups.get() {
             groups.stop_clock_for(time);
         }
     }

@@ -5,8 +5,6 @@
 /// The events that the membership's task reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Seen {
-    /// the former run's session is closed, or had ended already
-    OldClosed,
     Connected,
     /// the session has expired, or could not be had
     Ended,
@@ -34,8 +32,6 @@ pub enum Obstacle {
 /// Next step of the membership task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Next {
-    /// close the session that a former run of this broker left
-    CloseOld,
     Connect,
     Register,
     RegisterAfter {
@@ -51,7 +47,6 @@ pub enum Next {
 /// Where the broker is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    ClosingOld,
     Connecting,
     Registering { since_ms: u64 },
     Serving,
@@ -66,19 +61,13 @@ pub struct Lifecycle {
 }
 
 impl Lifecycle {
-    /// `old`: a former run left its session.
-    pub fn new(old: bool, timeout_ms: u64) -> (Self, Next) {
-        let (phase, next) = if old {
-            (Phase::ClosingOld, Next::CloseOld)
-        } else {
-            (Phase::Connecting, Next::Connect)
-        };
-        (Self { phase, timeout_ms, served: false }, next)
+    pub fn new(timeout_ms: u64) -> Self {
+        Self { phase: Phase::Connecting, timeout_ms, served: false }
     }
 
     pub fn on_event(&mut self, seen: Seen, now_ms: u64) -> Next {
         match (self.phase, seen) {
-            (_, Seen::Ended) | (Phase::ClosingOld, Seen::OldClosed) => {
+            (_, Seen::Ended) => {
                 self.phase = Phase::Connecting;
                 Next::Connect
             }
@@ -107,7 +96,6 @@ impl Lifecycle {
             (Phase::Registering { .. }, Seen::Refused(why)) => {
                 Next::RegisterAfter { ms: 1000, because: Obstacle::Refused(why) }
             }
-            (Phase::ClosingOld, _) => Next::CloseOld,
             (Phase::Connecting, _) => Next::Connect,
             (Phase::Registering { .. }, _) => Next::Register,
             (Phase::Serving, _) => Next::Serve,
@@ -120,34 +108,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_restart_closes_its_own_session_first() {
-        let (mut life, next) = Lifecycle::new(true, 1000);
-        assert_eq!(next, Next::CloseOld);
-        assert_eq!(life.on_event(Seen::OldClosed, 0), Next::Connect);
+    fn each_session_registers_before_it_serves() {
+        let mut life = Lifecycle::new(1000);
         assert_eq!(life.on_event(Seen::Connected, 5), Next::Register);
         assert_eq!(life.on_event(Seen::Registered, 6), Next::Serve);
-        // expiry: everything again, but for the old session
         assert_eq!(life.on_event(Seen::Ended, 7), Next::Connect);
         assert_eq!(life.on_event(Seen::Connected, 8), Next::Register);
     }
 
     #[test]
     fn a_taken_id_is_waited_for_and_then_refused() {
-        let (mut life, next) = Lifecycle::new(false, 1000);
-        assert_eq!(next, Next::Connect);
+        let mut life = Lifecycle::new(1000);
         life.on_event(Seen::Connected, 100);
         let taken = |lives| Seen::Taken { by: "by h:9092".into(), lives };
         assert!(matches!(life.on_event(taken(false), 200), Next::RegisterAfter { .. }));
         let refused = |next| matches!(next, Next::Refuse(why) if why.contains("by h:9092"));
         assert!(refused(life.on_event(taken(false), 1100)));
-        let (mut life, _) = Lifecycle::new(false, 1000);
+        let mut life = Lifecycle::new(1000);
         life.on_event(Seen::Connected, 100);
         assert!(refused(life.on_event(taken(true), 100)));
     }
 
     #[test]
     fn refused_zookeeper_write_is_retried_later() {
-        let (mut life, _) = Lifecycle::new(false, 1000);
+        let mut life = Lifecycle::new(1000);
         life.on_event(Seen::Connected, 0);
         for now in [0, 99_999] {
             let next = life.on_event(Seen::Refused("no node".into()), now);
@@ -158,7 +142,7 @@ mod tests {
 
     #[test]
     fn broker_that_has_served_keeps_retrying_its_registration() {
-        let (mut life, _) = Lifecycle::new(false, 1000);
+        let mut life = Lifecycle::new(1000);
         life.on_event(Seen::Connected, 0);
         life.on_event(Seen::Registered, 0);
         life.on_event(Seen::Ended, 0);

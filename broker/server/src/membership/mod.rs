@@ -1,8 +1,10 @@
 //! Membership of this broker in its cluster: its session with ZooKeeper, its registration, and the election of the
 //! controller.
 //!
-//! `lifecycle` decides about session and registration, `session_task` carries it out and owns the controller while
-//! this broker has it; `registration` and `election` are what it does in ZooKeeper;
+//! `lifecycle` decides about session and registration, and `session_task` carries it out. `controllership` serves a registered
+//! session, and owns the controller while this broker has it. `registration` and `election` are what they do in ZooKeeper.
+//! The simulator runs these loops too, so they reach the rest of the broker through `host`, which `broker_host` and `followed` implement.
+//!
 //! `connect` opens a session, and `session_file` keeps it for the next start; `lease_keeper` renews the lease of `lease_holder`;
 //! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number,
 //! and `former_settings` moves its stored settings; `follower` follows the notifications of changes; `configs`
@@ -14,23 +16,27 @@
 //! that is refused leaves no id.
 
 pub(crate) mod acls;
+pub(crate) mod broker_host;
 pub(crate) mod clock_check;
 pub(crate) mod configs;
 pub(crate) mod connect;
 mod controller_requests;
 pub mod controller_watch;
+mod controllership;
 pub mod election;
+mod followed;
 mod follower;
 pub(crate) mod former_id;
 mod former_settings;
 pub(crate) mod groups;
+pub mod host;
 mod lease_holder;
 pub mod lease_keeper;
 pub mod lifecycle;
-pub mod registration;
+mod registration;
 pub mod session;
 pub(crate) mod session_file;
-pub(crate) mod session_task;
+pub mod session_task;
 pub(crate) mod tokens;
 pub(crate) mod users;
 

@@ -14,7 +14,7 @@ use proto_client::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
 
 /// Result of an attempt to register.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Registration {
+pub(super) enum Registration {
     /// with the broker epoch
     Done(BrokerEpoch),
     /// by another session: what it has written, and its id
@@ -26,7 +26,7 @@ pub enum Registration {
 }
 
 /// Registers broker `id`, and makes the paths that every broker needs.
-pub async fn register(
+pub(super) async fn register(
     client: &ZkClient,
     id: i32,
     info: &BrokerInfo,

@@ -2,12 +2,12 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use broker_cluster::controller::LiveBroker;
+use broker_cluster::controller::request::ControllerRequest;
+use broker_cluster::controller::{self, SubmittedIsrChange};
 use broker_cluster::coordinator::AppendId;
 use broker_cluster::group::coordinator::GroupCoordinator;
 use broker_cluster::replication::fence::Fence;
@@ -26,8 +26,8 @@ use proto::kafka::ErrorCode;
 use proto::records::Origin;
 use proto_client::zk_client::Credentials;
 use proto_runtime::process::pause;
-use tokio::sync::Notify;
-use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::mpsc::{self, UnboundedSender};
+use tokio::sync::{oneshot, watch};
 
 use super::accidents::NodeAccidents;
 use super::asks::{Answer, Ask, Asker};
@@ -36,19 +36,18 @@ use super::coordinators::{Coordinator, Which};
 use super::disk::Volume;
 use super::facts::Seen;
 use super::groups;
-use super::lease::SimHolder;
 use super::local_logs::{SimLogs, describe_logs};
+use super::member::Member;
 use super::net::{Party, Purpose};
 use super::plan::{MS, SECOND};
 use super::repairs::Healer;
 use super::replication::{Following, IsrSender, Parked};
 use super::retention::TopicSettings;
-use super::session::{Input, Member, Output, RETRY, Shared};
+use super::session::{Output, Shared};
 use super::shares::Shares;
 use super::space::{Space, Withdrawals};
-use super::task::Task;
+use super::task::{Spawned, Task};
 use super::transactions::{self, Errands};
-use super::watchers::Watcher;
 use super::wires::News;
 use super::world::{Event, World, id_of};
 use super::zookeeper::MORNING_MS;
@@ -87,7 +86,7 @@ pub(super) struct Process {
     pub(super) session: u64,
     clock: Arc<AtomicU64>,
     pub(super) shard: SimShard,
-    pub(super) logs: Rc<SimLogs>,
+    pub(super) logs: Arc<SimLogs>,
     pub(super) settings: TopicSettings,
     pub(super) fence: Fence,
     pub(super) image: Arc<ClusterImage>,
@@ -106,8 +105,6 @@ pub(super) struct Process {
     pub(super) rules: Option<ControllerEpoch>,
     pub(super) channels: BTreeMap<BrokerId, Channel>,
     pub(super) leadership: Arc<Leadership>,
-    /// by the broker that is watched
-    pub(super) watchers: BTreeMap<BrokerId, Watcher>,
     /// the connections over which others watch this one
     pub(super) watched_over: BTreeMap<u64, WatcherGuard>,
     /// the tasks' connections, by their numbers
@@ -117,11 +114,14 @@ pub(super) struct Process {
     pub(super) started_at: u64,
     appended: Arc<Mutex<Vec<(Appender, TopicPartition, Appended)>>>,
     /// the senders of commands that wait for the controller here
-    commands: BTreeMap<u64, Commander>,
+    commands: BTreeMap<u64, (Commander, Spawned)>,
+    requests: mpsc::Sender<ControllerRequest>,
+    /// the queue of the last controller here
+    answers: Option<mpsc::Sender<controller::Event>>,
     next_command: u64,
     pub(super) is_stopping: bool,
     /// ends the task, unless that has been done
-    stop: Option<Rc<Notify>>,
+    stop: Option<watch::Sender<bool>>,
     /// what has come before the registration
     pub(super) early: Vec<(Asker, Ask)>,
     /// committed up to here, as far as that was looked at
@@ -129,6 +129,19 @@ pub(super) struct Process {
 }
 
 impl Process {
+    /// Queues a request for the controller that may be in this broker. Its answer is dropped if there is none.
+    pub(super) fn ask_controller(&self, request: ControllerRequest) {
+        let _ = self.requests.try_send(request);
+    }
+
+    pub(super) fn tell_controller(&self, event: controller::Event) {
+        let sent = self.answers.as_ref().map(|queue| queue.try_send(event));
+        assert!(
+            !matches!(sent, Some(Err(mpsc::error::TrySendError::Full(_)))),
+            "a real channel would wait"
+        );
+    }
+
     pub(super) fn set_clock(&self, now_ms: u64) {
         self.clock.store(now_ms, Ordering::Release);
     }
@@ -195,18 +208,22 @@ impl World {
         let (id, life) = (id_of(index), node.lives);
         let shared = Shared::default();
         shared.set_time(MORNING_MS + (self.now / MS) as i64);
-        let logs = Rc::new(SimLogs::new(inventory, shared.clone()));
-        let stop = Rc::new(Notify::new());
+        #[allow(
+            clippy::arc_with_non_send_sync,
+            reason = "the real broker shares its logs among threads"
+        )]
+        let logs = Arc::new(SimLogs::new(inventory, shared.clone()));
+        let (stop, is_stopped) = watch::channel(false);
+        let (requests, commands) = mpsc::channel(1024);
         let member = Member {
             id,
             seed: self.plan.seed ^ (id.get() as u64) << 32 ^ life << 40,
             session_ms: self.plan.session_timeout_ms(),
             lease_ms: self.plan.lease_ms,
-            holder: SimHolder {
-                leadership: leadership.clone(),
-                epoch: BrokerEpoch::NONE.into(),
-                shared: shared.clone(),
-            },
+            leadership: leadership.clone(),
+            clock: Clock::manual(self.uptime_ms.clone()),
+            epoch: BrokerEpoch::NONE.into(),
+            is_registered: false.into(),
             former: node.stored_session.clone().filter(|_| node.volume.has_session),
             dirs,
             ids: OnceCell::new(),
@@ -215,13 +232,13 @@ impl World {
             accepts_loss: node.accidents.accepts_loss,
             stored_topic: self.plan.has_accidents().then_some(self.plan.topic),
             logs: logs.clone(),
-            stop: stop.clone(),
+            metrics: Arc::default(),
             shared: shared.clone(),
         };
         let process = Process {
             life,
             shared,
-            task: Task::new(member.run()),
+            task: Task::new(member.run(commands, is_stopped)),
             session: 0,
             clock: clock.clone(),
             shard: SimShard::new(max_lag, syncs_first, Clock::manual(clock)),
@@ -242,7 +259,6 @@ impl World {
             rules: None,
             channels: BTreeMap::new(),
             leadership,
-            watchers: BTreeMap::new(),
             watched_over: BTreeMap::new(),
             wires: BTreeMap::new(),
             withdrawals: Withdrawals::default(),
@@ -250,6 +266,8 @@ impl World {
             started_at: self.now,
             appended: Arc::default(),
             commands: BTreeMap::new(),
+            requests,
+            answers: None,
             next_command: 0,
             is_stopping: false,
             stop: Some(stop),
@@ -335,7 +353,7 @@ impl World {
     pub(super) fn leave_cluster(&mut self, node: usize) {
         let Some(process) = self.at(node) else { return };
         let Some(stop) = process.stop.take() else { return };
-        stop.notify_one();
+        stop.send_replace(true);
         process.rules = None;
         let life = process.life;
         self.schedule(self.now + LEAVES_WITHIN, Event::Stop { node, life });
@@ -417,7 +435,6 @@ impl World {
         };
         match output {
             Output::Opened(session, by_hand) => {
-                self.unwatch(node, |_, _| true);
                 let id = self.open_session(Some((node, life)), *session, by_hand);
                 if let Some(process) = self.at(node) {
                     process.session = id;
@@ -462,7 +479,6 @@ impl World {
             Output::KeepsLeading(kept) => self.cancel_handovers(node, kept),
             Output::Elected(epoch) => {
                 process.rules = Some(epoch);
-                self.unwatch(node, |_, _| true);
                 self.log(|| format!("broker {} is the controller of epoch {epoch}", node + 1));
                 self.coverage.happened("controller elected");
             }
@@ -470,29 +486,22 @@ impl World {
                 process.rules = None;
                 self.log(|| format!("broker {} resigns", node + 1));
                 self.coverage.happened("controller resigned");
-                let at = self.now + RETRY.as_micros() as u64;
-                self.schedule(at, Event::Stand { node, life });
             }
-            Output::Watch(found) => {
-                process.rules = None;
-                self.unwatch(node, |_, _| true);
-                if let Some((controller, info)) = found {
-                    let (id, epoch) = (controller.id, controller.broker_epoch);
-                    self.watch(node, &LiveBroker { id, epoch, info }, Some(controller));
-                }
-            }
+            Output::Listens(queue) => process.answers = Some(queue),
             Output::Open(broker) => self.open_channel(node, &broker),
             Output::Close(id) => self.close_channel(node, id),
             Output::Send(id, request) => self.send_control(node, id, request),
             Output::IsrChanged(command, answer) => match process.commands.remove(&command) {
-                Some(Commander::Asker((conn, number))) => {
+                Some((Commander::Asker((conn, number)), _)) => {
                     self.answer(conn, number, Answer::Isr(answer));
                 }
-                Some(Commander::Own) => self.isrs_answered(node, answer),
+                Some((Commander::Own, _)) => self.isrs_answered(node, answer),
                 None => {}
             },
             Output::ShutDown(command, answer) => {
-                if let Some(Commander::Asker((conn, number))) = process.commands.remove(&command) {
+                if let Some((Commander::Asker((conn, number)), _)) =
+                    process.commands.remove(&command)
+                {
                     let client = self.conns.get(&conn).map(|conn| conn.client);
                     if let (Ok(_), Some(Party::Broker { node, life, .. })) = (&answer, client) {
                         // a controller that stood still may answer a run that is over
@@ -512,18 +521,37 @@ impl World {
         }
     }
 
-    /// Asks the controller that may be in this broker.
-    pub(super) fn command(
+    /// Asks the controller that may be in this broker. `report` passes the answer on, with the number of the command.
+    pub(super) fn command<T: 'static>(
         &mut self,
         node: usize,
         who: Commander,
-        command: impl FnOnce(u64) -> Input,
+        request: impl FnOnce(oneshot::Sender<Result<T, ErrorCode>>) -> ControllerRequest,
+        report: fn(u64, Result<T, ErrorCode>) -> Output,
     ) {
-        if let Some(process) = self.at(node) {
-            process.next_command += 1;
-            process.commands.insert(process.next_command, who);
-            process.shared.push(command(process.next_command));
-        }
+        let Some(process) = self.at(node) else { return };
+        let (answer, answered) = oneshot::channel();
+        process.ask_controller(request(answer));
+
+        process.next_command += 1;
+        let (shared, number) = (process.shared.clone(), process.next_command);
+        let task = process.shared.spawn(async move {
+            let answer = answered.await.unwrap_or(Err(ErrorCode::NOT_CONTROLLER));
+            shared.out(report(number, answer));
+        });
+        process.commands.insert(number, (who, task));
+    }
+
+    pub(super) fn change_isr(
+        &mut self,
+        node: usize,
+        who: Commander,
+        (leader, broker_epoch): (BrokerId, BrokerEpoch),
+        proposals: Vec<SubmittedIsrChange>,
+    ) {
+        let request =
+            |answer| ControllerRequest::ChangeIsr { leader, broker_epoch, proposals, answer };
+        self.command(node, who, request, Output::IsrChanged);
     }
 
     pub(super) fn append(&mut self, node: usize, item: AppendItem, needs_all: bool, who: Appender) {

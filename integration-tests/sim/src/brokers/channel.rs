@@ -16,7 +16,6 @@ use super::asks::{Answer, Ask, Asker};
 use super::facts::Seen;
 use super::net::{ConnectOutcome, Message, Party, Purpose};
 use super::plan::{MS, SECOND};
-use super::session::Input;
 use super::world::{Event, World, id_of, node_of};
 
 /// Between two tries after a connection that was short, and before a request is repeated.
@@ -55,11 +54,9 @@ impl World {
             process.channels.insert(broker.id, channel);
         }
         self.connect_channel(node, broker.id);
-        self.watch(node, broker, None);
     }
 
     pub(super) fn close_channel(&mut self, node: usize, id: BrokerId) {
-        self.unwatch(node, |of, watcher| of == id && !watcher.is_of_controller);
         let closed = self.at(node).and_then(|process| process.channels.remove(&id));
         if let Some(conn) = closed.and_then(|channel| channel.conn) {
             self.hang_up(conn);
@@ -164,7 +161,7 @@ impl World {
             _ => None,
         };
         if let Some(event) = event {
-            process.shared.push(Input::Controller(event));
+            process.tell_controller(event);
         }
         self.send_next(node, id);
     }
@@ -377,7 +374,7 @@ impl World {
         let all: BTreeSet<usize> = (0..self.nodes.len()).collect();
         for node in all {
             if let Some(process) = self.at(node).filter(|process| process.rules.is_some()) {
-                process.shared.push(Input::Controller(Happened::BalanceLeaders));
+                process.tell_controller(Happened::BalanceLeaders);
                 self.settle(node);
             }
         }

@@ -1,6 +1,5 @@
 //! Runs the broker's own keeper of its lease over simulated connections, and asks that lease before each answer.
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,18 +12,13 @@ use broker_service::service::leadership::shared_lease::SharedLease;
 
 use super::asks::{Answer, Ask};
 use super::facts::Seen;
-use super::session::{Output, Shared};
+use super::member::Member;
+use super::session::Output;
 use super::task::Spawned;
 use super::wires::Wire;
 use super::world::{World, id_of};
 
-pub(super) struct SimHolder {
-    pub(super) leadership: Arc<Leadership>,
-    pub(super) epoch: Cell<BrokerEpoch>,
-    pub(super) shared: Shared,
-}
-
-impl Holder for SimHolder {
+impl Holder for Member {
     type Task = Spawned;
 
     fn leadership(&self) -> &Leadership {
@@ -36,7 +30,7 @@ impl Holder for SimHolder {
     }
 
     fn set_epoch(&self, epoch: BrokerEpoch) {
-        if self.epoch.replace(epoch) != epoch {
+        if self.epoch.replace(epoch) != epoch && self.is_registered.get() {
             self.shared.out(Output::NewEpoch(epoch));
         }
     }

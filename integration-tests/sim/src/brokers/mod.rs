@@ -71,6 +71,7 @@ mod leaders;
 mod lease;
 pub mod limits;
 mod local_logs;
+mod member;
 mod model;
 mod net;
 mod observe;

@@ -38,7 +38,6 @@ pub(super) async fn operator(shared: Shared, plan: Plan, is_new: bool) {
                     reassign(&client, &[(TopicPartition::new(LATE_TOPIC, 0), all)].into()).await;
                 }
             }
-            _ => {}
         }
     }
 }

@@ -1,14 +1,16 @@
 //! The operator after an accident: applies the remedies that the brokers name, and ends the run when the cluster is whole.
 #![allow(clippy::disallowed_methods, reason = "files of simulated brokers")]
 
+use broker_cluster::controller::Election;
+use broker_cluster::controller::request::ControllerRequest;
 use broker_common::names::TopicPartition;
 use broker_common::zk::log_reports::Report;
+use tokio::sync::oneshot;
 
 use super::accident_plan::{Habit, Outage};
 use super::clients::Client;
 use super::disk::META;
 use super::plan::{MS, SECOND};
-use super::session::Input;
 use super::world::{Event, World, id_of};
 
 const INSPECTION_INTERVAL: u64 = SECOND;
@@ -54,7 +56,13 @@ impl World {
             self.facts.accidents.has_unclean_election = true;
             self.coverage.happened("operator asked for an unclean election");
             if let Some(process) = self.at(node) {
-                process.shared.push(Input::ElectUncleanly(partition.clone()));
+                let (answer, _) = oneshot::channel();
+                let partitions = vec![partition.clone()];
+                process.ask_controller(ControllerRequest::Elect {
+                    partitions,
+                    kind: Election::Unclean,
+                    answer,
+                });
             }
             if self.now >= self.nodes[node].paused_until {
                 self.settle(node);

@@ -27,7 +27,7 @@ use super::asks::{Answer, Ask, Asker, Records};
 use super::broker::Commander;
 use super::net::{ConnectOutcome, Party, Purpose};
 use super::plan::MS;
-use super::session::{Input, IsrAnswer};
+use super::session::IsrAnswer;
 use super::world::{Event, World, id_of, node_of};
 
 /// Of fetches: it names topics, not their ids.
@@ -438,12 +438,7 @@ impl World {
                 let ask = Ask::Isr { leader: id, broker_epoch: epoch, proposals };
                 self.ask(conn, ask);
             }
-            None => self.command(node, Commander::Own, |ask| Input::ChangeIsr {
-                leader: id,
-                broker_epoch: epoch,
-                proposals,
-                ask,
-            }),
+            None => self.change_isr(node, Commander::Own, (id, epoch), proposals),
         }
     }
 

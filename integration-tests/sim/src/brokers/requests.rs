@@ -1,5 +1,6 @@
 //! Routes what arrives at a simulated broker to the part that it is for: requests, answers, and changes of connections.
 
+use broker_cluster::controller::request::ControllerRequest;
 use broker_cluster::replication::sim::LeaderAnswer;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
@@ -11,7 +12,7 @@ use super::broker::{Appender, Commander, to_append};
 use super::groups::Heard;
 use super::net::{ConnectOutcome, Purpose};
 use super::plan::MS;
-use super::session::Input;
+use super::session::Output;
 use super::wires::News;
 use super::world::{Event, World, id_of};
 
@@ -78,17 +79,17 @@ impl World {
                 Answer::ToFollower(partition, bounds.map_err(|e| e.code()))
             }
             Ask::Isr { leader, broker_epoch, proposals } => {
-                return self.command(node, Commander::Asker(asker), |ask| Input::ChangeIsr {
-                    leader,
-                    broker_epoch,
+                return self.change_isr(
+                    node,
+                    Commander::Asker(asker),
+                    (leader, broker_epoch),
                     proposals,
-                    ask,
-                });
+                );
             }
             Ask::ControlledShutdown { broker, broker_epoch } => {
-                return self.command(node, Commander::Asker(asker), |ask| {
-                    Input::ControlledShutdown { broker, broker_epoch, ask }
-                });
+                let request =
+                    |answer| ControllerRequest::ControlledShutdown { broker, broker_epoch, answer };
+                return self.command(node, Commander::Asker(asker), request, Output::ShutDown);
             }
             Ask::Leader(partition) => {
                 let known = process.image.partition(&partition.topic, partition.partition);

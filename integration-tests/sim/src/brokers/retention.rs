@@ -12,7 +12,7 @@ use proto_client::zk_client::ZkClient;
 use super::accident_facts::AccidentEvent;
 use super::facts::Seen;
 use super::plan::MS;
-use super::session::{Member, Output};
+use super::session::{Output, Shared};
 use super::world::World;
 use super::zookeeper::MORNING_MS;
 
@@ -48,16 +48,13 @@ impl TopicSettings {
     }
 }
 
-impl Member {
-    /// Reads the settings of the clients' topic, and watches them.
-    pub(super) async fn read_settings(&self, client: &ZkClient) {
-        let Some(topic) = self.stored_topic else { return };
-        let path = paths::topic_config(topic);
-        // the next session reads again
-        let _ = retry(|| client.exists(&path, true)).await;
-        if let Ok(stored) = settings::read(client, &format!("topics/{topic}")).await {
-            self.shared.out(Output::Settings(stored));
-        }
+/// Reads the settings of a topic, and watches them.
+pub(super) async fn read_settings(shared: &Shared, client: &ZkClient, topic: &str) {
+    let path = paths::topic_config(topic);
+    // the next session reads again
+    let _ = retry(|| client.exists(&path, true)).await;
+    if let Ok(stored) = settings::read(client, &format!("topics/{topic}")).await {
+        shared.out(Output::Settings(stored));
     }
 }
 

@@ -84,10 +84,6 @@ pub(super) enum Event {
     OperatorsPause {
         over: oneshot::Sender<()>,
     },
-    Stand {
-        node: usize,
-        life: u64,
-    },
     Channel {
         node: usize,
         life: u64,
@@ -213,7 +209,6 @@ impl Event {
     fn life(&self) -> Option<(usize, u64)> {
         match self {
             Self::PauseOver { node, life, .. }
-            | Self::Stand { node, life }
             | Self::Channel { node, life, .. }
             | Self::Obey { node, life, .. }
             | Self::Withdraw { node, life }
@@ -486,11 +481,6 @@ impl World {
         match event {
             // the waiting task may be gone
             Event::PauseOver { over, .. } => drop(over.send(())),
-            Event::Stand { .. } => {
-                if let Some(process) = self.at(node) {
-                    process.shared.push(Input::Stand);
-                }
-            }
             Event::Channel { id, .. } => self.connect_channel(node, id),
             Event::Obey { asker, request, .. } => self.answer_control(node, asker, *request),
             Event::Withdraw { .. } => self.withdraw(node),

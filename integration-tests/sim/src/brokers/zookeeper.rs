@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use bytes::{Bytes, BytesMut};
 use proto::buf::Reader;
-use proto::zk::client::{Event, Session, SessionState};
+use proto::zk::client::{Event, Session};
 use proto_client::zk_client::{ByHand, ZkEvent};
 use zk_service::core::io::{Input, Output};
 use zk_service::core::{Server, Settings};
@@ -17,7 +17,6 @@ use zk_service::tree::{Database, EphemeralTypes};
 
 use super::net::{ConnectOutcome, Message, Party, Purpose, ZOOKEEPER};
 use super::plan::{MIN_SESSION_MS, MS};
-use super::session;
 use super::world::World;
 
 /// The time of day when a run begins.
@@ -247,7 +246,6 @@ impl World {
         link.by_hand.submit_pending_calls(&mut link.session, now);
         let (mut dials, mut hangs_up, mut inputs, mut is_busy) = (false, false, Vec::new(), false);
         let mut notifications = Vec::new();
-        let mut watches = Vec::new();
         loop {
             link.by_hand.publish_status(&link.session);
             let Some(event) = link.session.poll_event() else {
@@ -261,14 +259,8 @@ impl World {
                 Event::Dial(_) => (dials, hangs_up) = (true, true),
                 Event::HangUp => (dials, hangs_up) = (false, true),
                 Event::Probe(_) => {}
-                Event::State(
-                    SessionState::Expired | SessionState::Closed | SessionState::AuthFailed,
-                ) => inputs.push(session::Input::SessionEnded),
-                Event::State(_) => {}
-                Event::Watch(event) => {
-                    inputs.push(session::Input::Changed(event.path.clone()));
-                    watches.push(event);
-                }
+                Event::State(state) => inputs.push(ZkEvent::State(state)),
+                Event::Watch(event) => inputs.push(ZkEvent::Watch(event)),
                 Event::Reply { id, result, .. } => link.by_hand.answer(id, result),
             }
         }
@@ -312,11 +304,8 @@ impl World {
         if let Some((node, life)) = owner {
             // a session that was closed by the next one's beginning is of no interest
             if let Some(process) = self.process_mut(node, life).filter(|p| p.session == id) {
-                for event in watches {
-                    process.shared.inbox().push_event(ZkEvent::Watch(event));
-                }
                 for input in inputs {
-                    process.shared.push(input);
+                    process.shared.inbox().push_event(input);
                 }
             }
         }

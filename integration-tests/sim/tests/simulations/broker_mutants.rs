@@ -427,6 +427,11 @@ fn new_replica_is_taken_for_lost() {
 }
 
 #[test]
+fn broker_registers_before_it_has_reported_its_logs() {
+    is_found(Mutant::RegisterBeforeSurvey, "older-disk", &["SurvivorsStay"]);
+}
+
+#[test]
 fn older_disk_leads() {
     is_found(Mutant::TrustOlderDisk, "older-disk", &["SurvivorsStay"]);
 }

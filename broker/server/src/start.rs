@@ -532,7 +532,7 @@ fn start_services(broker: &Arc<Broker>, net: &Net) {
         shards.clone(),
         broker.metrics.clone(),
     );
-    full_disk::start(cluster.clone(), broker.replicas.clone());
+    full_disk::start(broker.leadership.clone(), cluster.clone(), broker.replicas.clone());
     repair::start(&broker.recovery);
     first_metadata::start(cluster);
     spawn_task(deleted_topics::watch_outages(broker.recovery.clone()));

@@ -68,7 +68,7 @@ pub use shared::requests::{
 pub use shared::settings::{CleanerSettings, LogManagerSettings, ScrubSettings, SetAsideLimits};
 pub use shared::subscription::{Found, ReadItems, Round, Slot, Subscription};
 pub use shared::throttle::{Throttle, Throttles, Window};
-pub use sim::SimShard;
+pub use sim::{SimShard, SimView};
 pub use startup::boot::{BOOT_ID, BootNotes, boot_id};
 pub use startup::inventory::{DirFacts, Inventory, Mark, Survey};
 pub use upkeep::cleaner::CleanerMetrics;

@@ -74,6 +74,24 @@ impl CleanerHost for Swaps<'_> {
     }
 }
 
+/// What the tasks of a broker see of its shard without a call.
+#[derive(Clone)]
+pub struct SimView(Arc<ShardContext>);
+
+impl SimView {
+    pub fn damage(&self) -> &DamageBoard {
+        &self.0.damage
+    }
+
+    pub fn has_full_dir(&self) -> bool {
+        !self.0.full.is_empty()
+    }
+
+    pub fn has_damage_handover(&self) -> bool {
+        self.0.damage.has_handover(self.0.now_ms())
+    }
+}
+
 pub struct SimShard {
     worker: Worker,
     context: Arc<ShardContext>,
@@ -144,6 +162,10 @@ impl SimShard {
         self.context.full.set(if is_full { full.collect() } else { BTreeMap::new() });
         self.handle(Command::TryRoom);
         self.context.full.next_generation();
+    }
+
+    pub fn view(&self) -> SimView {
+        SimView(self.context.clone())
     }
 
     /// The partitions that need a repair.

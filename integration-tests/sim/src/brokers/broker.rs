@@ -1,7 +1,8 @@
 //! One simulated broker: what its process has, and how it starts and ends.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -16,8 +17,8 @@ use broker_cluster::txn::coordinator::TransactionCoordinator;
 use broker_common::clock::Clock;
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
-use broker_service::service::leadership::Leadership;
 use broker_service::service::leadership::shared_lease::WatcherGuard;
+use broker_service::service::leadership::{Leadership, full_disk};
 use broker_storage::fetch::session::FetchSessions;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::{AppendCondition, AppendItem, Appended, SimShard};
@@ -36,7 +37,7 @@ use super::coordinators::{Coordinator, Which};
 use super::disk::Volume;
 use super::facts::Seen;
 use super::groups;
-use super::local_logs::{SimLogs, describe_logs};
+use super::local_logs::SimLogs;
 use super::member::Member;
 use super::net::{Party, Purpose};
 use super::plan::{MS, SECOND};
@@ -45,7 +46,7 @@ use super::replication::{Following, IsrSender, Parked};
 use super::retention::TopicSettings;
 use super::session::{Output, Shared};
 use super::shares::Shares;
-use super::space::{Space, Withdrawals};
+use super::space::{SimReplicas, Space};
 use super::task::{Spawned, Task};
 use super::transactions::{self, Errands};
 use super::wires::News;
@@ -109,7 +110,8 @@ pub(super) struct Process {
     pub(super) watched_over: BTreeMap<u64, WatcherGuard>,
     /// the tasks' connections, by their numbers
     pub(super) wires: BTreeMap<u64, UnboundedSender<News>>,
-    pub(super) withdrawals: Withdrawals,
+    /// the tasks that run beside that of the session
+    _tasks: Vec<Spawned>,
     pub(super) healer: Healer,
     pub(super) started_at: u64,
     appended: Arc<Mutex<Vec<(Appender, TopicPartition, Appended)>>>,
@@ -215,6 +217,7 @@ impl World {
         let logs = Arc::new(SimLogs::new(inventory, shared.clone()));
         let (stop, is_stopped) = watch::channel(false);
         let (requests, commands) = mpsc::channel(1024);
+        let is_registered = Rc::new(Cell::new(false));
         let member = Member {
             id,
             seed: self.plan.seed ^ (id.get() as u64) << 32 ^ life << 40,
@@ -223,7 +226,7 @@ impl World {
             leadership: leadership.clone(),
             clock: Clock::manual(self.uptime_ms.clone()),
             epoch: BrokerEpoch::NONE.into(),
-            is_registered: false.into(),
+            is_registered: is_registered.clone(),
             former: node.stored_session.clone().filter(|_| node.volume.has_session),
             dirs,
             ids: OnceCell::new(),
@@ -235,13 +238,16 @@ impl World {
             metrics: Arc::default(),
             shared: shared.clone(),
         };
+        let shard = SimShard::new(max_lag, syncs_first, Clock::manual(clock.clone()));
+        let replicas = SimReplicas { shared: shared.clone(), view: shard.view(), is_registered };
+        let tasks = vec![shared.spawn(full_disk::run(leadership.clone(), replicas))];
         let process = Process {
             life,
             shared,
             task: Task::new(member.run(commands, is_stopped)),
             session: 0,
-            clock: clock.clone(),
-            shard: SimShard::new(max_lag, syncs_first, Clock::manual(clock)),
+            clock,
+            shard,
             logs,
             settings: TopicSettings::new(),
             fence: Fence::new(id),
@@ -261,7 +267,7 @@ impl World {
             leadership,
             watched_over: BTreeMap::new(),
             wires: BTreeMap::new(),
-            withdrawals: Withdrawals::default(),
+            _tasks: tasks,
             healer: Healer::default(),
             started_at: self.now,
             appended: Arc::default(),
@@ -407,7 +413,6 @@ impl World {
         process.shared.set_time(wall_ms);
         let mut is_busy = process.task.run();
         is_busy |= process.shared.run_tasks();
-        is_busy |= process.withdrawals.task.as_mut().is_some_and(Task::run);
         let (outputs, life) = (process.shared.outputs(), process.life);
         for (time, over) in pause::take_simulated() {
             let at = self.now + time.as_micros() as u64;
@@ -440,10 +445,7 @@ impl World {
                     process.session = id;
                 }
             }
-            Output::Describe(partitions, answer) => {
-                // the waiting task may be gone
-                let _ = answer.send(describe_logs(&mut process.shard, &partitions));
-            }
+            Output::Call(step) => step(self, node),
             Output::WrongCluster => self.on_wrong_cluster(node),
             Output::Surveyed { accepts_loss } => {
                 self.nodes[node].volume.has_lost_power = false;
@@ -476,7 +478,6 @@ impl World {
                 self.log(|| format!("broker {} registered again, epoch {epoch}", node + 1));
                 self.coverage.happened("replaced broker registered again");
             }
-            Output::KeepsLeading(kept) => self.cancel_handovers(node, kept),
             Output::Elected(epoch) => {
                 process.rules = Some(epoch);
                 self.log(|| format!("broker {} is the controller of epoch {epoch}", node + 1));

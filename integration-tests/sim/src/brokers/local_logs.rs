@@ -9,9 +9,9 @@ use broker_common::names::TopicPartition;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::{Inventory, Partition, SimShard};
 use proto::kafka::Uuid;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::Notify;
 
-use super::session::{Output, Shared};
+use super::session::Shared;
 
 /// The state that the world and the broker's task share.
 pub(super) struct SimLogs {
@@ -61,10 +61,8 @@ impl LocalLogs for SimLogs {
     }
 
     async fn describe(&self, partitions: Vec<(TopicPartition, Option<Uuid>)>) -> Vec<LocalLog> {
-        let (answer, described) = oneshot::channel();
-        let partitions = partitions.into_iter().map(|(partition, _)| partition).collect();
-        self.shared.out(Output::Describe(partitions, answer));
-        described.await.unwrap_or_default()
+        let partitions: Vec<_> = partitions.into_iter().map(|(partition, _)| partition).collect();
+        self.shared.on_shard(move |shard| describe_logs(shard, &partitions)).await
     }
 
     fn has_failed_dir(&self) -> bool {
@@ -88,7 +86,7 @@ impl LocalLogs for SimLogs {
     }
 }
 
-pub(super) fn describe_logs(shard: &mut SimShard, partitions: &[TopicPartition]) -> Vec<LocalLog> {
+fn describe_logs(shard: &mut SimShard, partitions: &[TopicPartition]) -> Vec<LocalLog> {
     let describe = |partition| {
         let summary = shard.run_on(partition, |hosted: &mut Partition| Ok(LogSummary::of(hosted)));
         summary.map_or(LocalLog::Absent, LocalLog::Ready)

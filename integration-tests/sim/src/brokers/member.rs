@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::pin::Pin;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,7 +50,7 @@ pub(super) struct Member {
     pub(super) clock: Clock,
     /// of its registration
     pub(super) epoch: Cell<BrokerEpoch>,
-    pub(super) is_registered: Cell<bool>,
+    pub(super) is_registered: Rc<Cell<bool>>,
     /// the session that a former run has left
     pub(super) former: Option<Credentials>,
     pub(super) logs: Arc<SimLogs>,

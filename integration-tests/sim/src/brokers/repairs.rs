@@ -236,7 +236,7 @@ impl World {
                 hosted.ask_handover(intact);
                 Ok(())
             });
-            return self.plan_withdrawal(node);
+            return;
         }
     }
 

@@ -8,11 +8,11 @@ use std::task::{Poll, Waker};
 
 use broker::membership::session::Inbox;
 use broker_cluster::controller::{self, ControlRequest, LiveBroker};
-use broker_cluster::log_election::LocalLog;
-use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, LeaderEpoch, PartitionEpoch};
+use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::zk::json::LeaderAndIsr;
 use broker_common::zk::settings::Stored;
+use broker_storage::shard::SimShard;
 use proto::kafka::ErrorCode;
 use proto::zk::client::connect_string::{Chroot, Server};
 use proto::zk::client::{Config, Session};
@@ -21,6 +21,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::task::{Spawned, Task};
 use super::wires;
+use super::world::World;
 
 /// An order for the operator.
 #[derive(Debug)]
@@ -36,12 +37,14 @@ pub(super) enum Input {
 pub(super) type IsrAnswer =
     Result<Vec<Result<(LeaderAndIsr<BrokerId>, PartitionEpoch), ErrorCode>>, ErrorCode>;
 
-/// Output of the task.
+pub(super) type Step = Box<dyn FnOnce(&mut World, usize)>;
+
+/// Output of a task.
 pub(super) enum Output {
     /// it has a new session, whose machine is to be driven
     Opened(Box<Session>, ByHand),
-    /// the elections by logs ask for the state of these
-    Describe(Vec<TopicPartition>, oneshot::Sender<Vec<LocalLog>>),
+    /// a step that needs the world, with the number of the broker's machine
+    Call(Step),
     /// ZooKeeper has another cluster id than the disk
     WrongCluster,
     /// the cluster knows which logs are not whole
@@ -55,8 +58,6 @@ pub(super) enum Output {
     Registered(BrokerEpoch, Credentials),
     /// with this broker epoch, in the same session
     NewEpoch(BrokerEpoch),
-    /// the handovers of these partitions, with their leader epochs, are off
-    KeepsLeading(Vec<(TopicPartition, LeaderEpoch)>),
     /// controller, in this epoch
     Elected(ControllerEpoch),
     /// the controller here takes the brokers' answers from this queue
@@ -148,6 +149,32 @@ impl Shared {
 
     pub(super) fn out(&self, output: Output) {
         self.0.borrow_mut().outputs.push(output);
+    }
+
+    /// Runs a step in the world, which gets the number of this broker's machine.
+    pub(super) async fn call<T: 'static>(
+        &self,
+        step: impl FnOnce(&mut World, usize) -> T + 'static,
+    ) -> T {
+        let (result, received) = oneshot::channel();
+        self.out(Output::Call(Box::new(move |world, node| drop(result.send(step(world, node))))));
+        match received.await {
+            Ok(result) => result,
+            // The process has ended.
+            Err(_) => std::future::pending().await,
+        }
+    }
+
+    /// Runs a step on this broker's shard.
+    pub(super) async fn on_shard<T: 'static>(
+        &self,
+        step: impl FnOnce(&mut SimShard) -> T + 'static,
+    ) -> T {
+        match self.call(|world, node| world.at(node).map(|process| step(&mut process.shard))).await
+        {
+            Some(result) => result,
+            None => unreachable!("the world runs no step of a process that has ended"),
+        }
     }
 
     pub(super) async fn next(&self) -> Input {

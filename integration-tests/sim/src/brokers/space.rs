@@ -1,22 +1,23 @@
 //! Full disks. A disk is full as the control thread's look at its free space finds it: writes still succeed.
 
-use broker_cluster::log_election::full_disk::withdraw;
+use std::cell::Cell;
+use std::rc::Rc;
+
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
+use broker_service::service::leadership::full_disk::{Offering, Offers};
 use broker_storage::partition::Withdrawal;
+use broker_storage::shard::SimView;
+use proto_client::zk_client::ZkClient;
 
 use super::facts::Seen;
 use super::plan::{MS, SECOND};
-use super::session::Output;
-use super::task::Task;
-use super::world::{Event, World, id_of};
+use super::session::Shared;
+use super::world::{Event, World};
 
 /// Time beyond `retention.ms` in which a full replica deletes its records. It follows its leader's retention, and each of
 /// them looks once a second.
 const RETAINS_WITHIN: u64 = 6 * SECOND;
-
-/// Between two rounds of offers.
-const ROUND_INTERVAL: u64 = 250 * MS;
 
 /// The room on a machine's disk.
 #[derive(Debug, Default)]
@@ -25,12 +26,43 @@ pub(super) struct Space {
     pub(super) filled_until: u64,
 }
 
-/// A broker's offers to leave the ISRs of a full disk. Mirrors `service/leadership/full_disk.rs`.
-#[derive(Default)]
-pub(super) struct Withdrawals {
-    /// the round in progress
-    pub(super) task: Option<Task>,
-    is_planned: bool,
+/// The replicas, as the broker's own rounds of offers see them.
+pub(super) struct SimReplicas {
+    pub(super) shared: Shared,
+    pub(super) view: SimView,
+    pub(super) is_registered: Rc<Cell<bool>>,
+}
+
+impl Offering for SimReplicas {
+    fn connected_client(&self) -> Option<ZkClient> {
+        self.shared
+            .client()
+            .filter(|client| self.is_registered.get() && client.state().is_connected())
+    }
+
+    /// Writes still succeed on a simulated disk that is full.
+    fn offers_without_log(&self) -> Offers {
+        Offers::new()
+    }
+
+    fn has_full_dir(&self) -> bool {
+        self.view.has_full_dir()
+    }
+
+    fn has_damage_handover(&self) -> bool {
+        self.view.has_damage_handover()
+    }
+
+    async fn collect_offers(&self) -> Offers {
+        self.shared.call(World::collect_offers).await
+    }
+
+    async fn cancel_handovers(&self, kept: Vec<(TopicPartition, LeaderEpoch)>) -> bool {
+        if !kept.is_empty() {
+            self.shared.call(|world, node| world.cancel_handovers(node, kept)).await;
+        }
+        true
+    }
 }
 
 impl World {
@@ -59,52 +91,18 @@ impl World {
         let is_filled = self.nodes[node].space.is_filled;
         let Some(process) = self.at(node) else { return };
         process.shard.check_room(is_filled);
-        if is_filled {
-            self.plan_withdrawal(node);
-        }
         self.apply_retention(node);
     }
 
-    pub(super) fn plan_withdrawal(&mut self, node: usize) {
-        let Some(process) = self.at(node) else { return };
-        if !std::mem::replace(&mut process.withdrawals.is_planned, true) {
-            let life = process.life;
-            self.schedule(self.now + ROUND_INTERVAL, Event::Withdraw { node, life });
-        }
-    }
-
-    /// Begins a round of offers, once the last one is over. A leader's offer has to be settled even if there is room again.
-    pub(super) fn withdraw(&mut self, node: usize) {
-        let (id, is_filled) = (id_of(node), self.nodes[node].space.is_filled);
-        let Some(process) = self.at(node) else { return };
-        process.withdrawals.is_planned = false;
-        if process.withdrawals.task.as_ref().is_some_and(|task| !task.is_over()) {
-            return self.plan_withdrawal(node);
-        }
-        let offers = process.shard.withdrawals();
+    fn collect_offers(&mut self, node: usize) -> Offers {
+        let offers = self.at(node).map(|process| process.shard.withdrawals()).unwrap_or_default();
         if offers.iter().any(|(_, offer)| matches!(offer, Withdrawal::Damaged { .. })) {
             self.coverage.happened("damaged leader offered to hand over");
         }
-        let Some(process) = self.at(node) else { return };
-        let goes_on = is_filled || !offers.is_empty();
-        let shared = process.shared.clone();
-        process.withdrawals.task = shared.client().map(|client| {
-            Task::new(async move {
-                if let Ok(kept) = withdraw(&client, id, offers).await {
-                    shared.out(Output::KeepsLeading(kept));
-                }
-            })
-        });
-        if goes_on {
-            self.plan_withdrawal(node);
-        }
+        offers
     }
 
-    pub(super) fn cancel_handovers(
-        &mut self,
-        node: usize,
-        kept: Vec<(TopicPartition, LeaderEpoch)>,
-    ) {
+    fn cancel_handovers(&mut self, node: usize, kept: Vec<(TopicPartition, LeaderEpoch)>) {
         let Some(process) = self.at(node) else { return };
         for (partition, epoch) in kept {
             // the partition may be gone

@@ -96,11 +96,6 @@ pub(super) enum Event {
         asker: Asker,
         request: Box<ControlRequest>,
     },
-    /// a broker's round of offers to leave ISRs
-    Withdraw {
-        node: usize,
-        life: u64,
-    },
     Fetch {
         node: usize,
         life: u64,
@@ -211,7 +206,6 @@ impl Event {
             Self::PauseOver { node, life, .. }
             | Self::Channel { node, life, .. }
             | Self::Obey { node, life, .. }
-            | Self::Withdraw { node, life }
             | Self::Fetch { node, life, .. }
             | Self::InterruptFetch { node, life, .. }
             | Self::Parked { node, life }
@@ -483,7 +477,6 @@ impl World {
             Event::PauseOver { over, .. } => drop(over.send(())),
             Event::Channel { id, .. } => self.connect_channel(node, id),
             Event::Obey { asker, request, .. } => self.answer_control(node, asker, *request),
-            Event::Withdraw { .. } => self.withdraw(node),
             Event::Fetch { leader, .. } => self.fetch(node, leader),
             Event::InterruptFetch { leader, .. } => self.interrupt_fetch(node, leader),
             Event::CheckFollowers { .. } => {

@@ -342,6 +342,11 @@ fn full_leader_keeps_leading() {
 }
 
 #[test]
+fn full_disk_starts_no_round_of_offers() {
+    is_found(Mutant::OfferOnlyForDamage, "full-disk", &["ProducersOutlastFullDisk"]);
+}
+
+#[test]
 #[ignore = "further seeds"]
 fn full_follower_stays_in_isr() {
     is_found(Mutant::FullFollowerStaysInIsr, "full-disk", &["ProducersOutlastFullDisk"]);

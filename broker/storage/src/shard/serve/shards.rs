@@ -2,7 +2,6 @@
 //! answers in order.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -583,7 +582,7 @@ impl Shards {
 
     /// Returns whether a damaged leader may have an offer to hand over.
     pub fn has_damage_handover(&self) -> bool {
-        self.context().now_ms() < self.damage().handovers_until_ms.load(Ordering::Acquire)
+        self.damage().has_handover(self.context().now_ms())
     }
 
     /// Records a batch that was refused before it reached its shard, so that no later batch overtakes it.

@@ -46,6 +46,11 @@ impl DamageBoard {
         partitions.iter_mut().map(|(name, is_new)| (name.clone(), std::mem::take(is_new))).collect()
     }
 
+    /// Whether a damaged leader may still wait for its handover.
+    pub(in crate::shard) fn has_handover(&self, now_ms: i64) -> bool {
+        now_ms < self.handovers_until_ms.load(Ordering::Acquire)
+    }
+
     /// Waits until the damage of a partition changes.
     pub async fn wait_for_change(&self) {
         self.news.notified().await;

@@ -168,11 +168,6 @@ impl SimShard {
         SimView(self.context.clone())
     }
 
-    /// The partitions that need a repair.
-    pub fn damage(&self) -> &DamageBoard {
-        &self.context.damage
-    }
-
     pub fn room_generation(&self) -> u64 {
         self.context.full.generation()
     }

@@ -19,6 +19,7 @@ use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
 use broker_service::service::leadership::shared_lease::WatcherGuard;
 use broker_service::service::leadership::{Leadership, full_disk};
+use broker_service::service::recovery::repair;
 use broker_storage::fetch::session::FetchSessions;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::{AppendCondition, AppendItem, Appended, SimShard};
@@ -41,9 +42,10 @@ use super::local_logs::SimLogs;
 use super::member::Member;
 use super::net::{Party, Purpose};
 use super::plan::{MS, SECOND};
-use super::repairs::Healer;
+use super::repairs::{Repairer, Workshop};
 use super::replication::{Following, IsrSender, Parked};
 use super::retention::TopicSettings;
+use super::scrubs::Scrubber;
 use super::session::{Output, Shared};
 use super::shares::Shares;
 use super::space::{SimReplicas, Space};
@@ -112,7 +114,8 @@ pub(super) struct Process {
     pub(super) wires: BTreeMap<u64, UnboundedSender<News>>,
     /// the tasks that run beside that of the session
     _tasks: Vec<Spawned>,
-    pub(super) healer: Healer,
+    pub(super) scrubber: Scrubber,
+    pub(super) workshop: Rc<Workshop>,
     pub(super) started_at: u64,
     appended: Arc<Mutex<Vec<(Appender, TopicPartition, Appended)>>>,
     /// the senders of commands that wait for the controller here
@@ -240,7 +243,17 @@ impl World {
         };
         let shard = SimShard::new(max_lag, syncs_first, Clock::manual(clock.clone()));
         let replicas = SimReplicas { shared: shared.clone(), view: shard.view(), is_registered };
-        let tasks = vec![shared.spawn(full_disk::run(leadership.clone(), replicas))];
+        let mut tasks = vec![shared.spawn(full_disk::run(leadership.clone(), replicas))];
+        let workshop = Rc::<Workshop>::default();
+        if self.plan.needs_repairs() {
+            let repairer = Repairer {
+                leadership: leadership.clone(),
+                view: shard.view(),
+                shared: shared.clone(),
+                workshop: workshop.clone(),
+            };
+            tasks.push(shared.spawn(repair::run(repairer)));
+        }
         let process = Process {
             life,
             shared,
@@ -268,7 +281,8 @@ impl World {
             watched_over: BTreeMap::new(),
             wires: BTreeMap::new(),
             _tasks: tasks,
-            healer: Healer::default(),
+            scrubber: Scrubber::default(),
+            workshop,
             started_at: self.now,
             appended: Arc::default(),
             commands: BTreeMap::new(),
@@ -288,7 +302,7 @@ impl World {
         let every = (self.plan.max_lag_ms * MS / 8).max(MS);
         self.schedule(self.now + every, Event::CheckFollowers { node: index, life });
         self.schedule(self.now + SECOND, Event::Checkpoint { node: index, life });
-        self.plan_repair_step(index, life);
+        self.plan_scrub(index, life);
         self.plan_cleaning(index, life);
         self.settle(index);
     }
@@ -406,6 +420,7 @@ impl World {
     }
 
     fn run_task(&mut self, node: usize) -> bool {
+        self.update_workshop(node);
         let wall_ms = MORNING_MS + (self.now / MS) as i64;
         let Some(process) = self.at(node) else {
             return false;

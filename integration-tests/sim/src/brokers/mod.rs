@@ -87,6 +87,7 @@ mod restores;
 mod retention;
 pub mod rot;
 pub mod scenarios;
+mod scrubs;
 mod session;
 mod shares;
 pub mod slow;

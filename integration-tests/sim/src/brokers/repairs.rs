@@ -1,56 +1,163 @@
-//! A broker's scrubs and repairs, one step at a time, so that faults can happen between any two. Mirrors `service/recovery/repair/mod.rs`.
+//! Runs the broker's own repairs. This file is their simulated host, whose steps take time, so that faults can happen between any two.
 
-use std::collections::BTreeMap;
+use std::cell::Cell;
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
 
 use broker_cluster::replication::repair_source::read_answer;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
+use broker_service::service::leadership::Leadership;
+use broker_service::service::recovery::repair::host::{Host, Sources};
+use broker_service::service::recovery::repair::{LongRepair, RoundError};
 use broker_storage::log::{
-    Inspection, Isolation, PeerAnswer, PeerRecords, Repair, RepairOutcome, Room, inspection_from,
-    next_inspection,
+    Isolation, LogError, PeerAnswer, PeerRecords, Repair, RepairOutcome, Room,
 };
-use broker_storage::shard::ReadItem;
+use broker_storage::metadata::ClusterImage;
+use broker_storage::shard::{DamageBoard, Partition, ReadItem, SimView};
 use harness::rng::Rng;
+use proto_runtime::process::pause::pause;
 
-use super::plan::{MS, Plan, SECOND};
+use super::plan::{Plan, SECOND};
 use super::replication::data_of;
 use super::rot::batches_before_damage;
-use super::world::{Event, World, id_of, node_of};
+use super::session::{Output, Shared};
+use super::task::Spawned;
+use super::world::{World, node_of};
 
 /// The name of the rule that a log is compared or copied only for a reason, as a failure has it.
 pub const RULE: &str = "WholeLogIsNotCopied";
 
-/// The time between two steps of a broker.
-const STEP_INTERVAL: u64 = 40 * MS;
+/// The time of each step on the disk.
+const DISK_TIME: Duration = Duration::from_millis(3);
 
-/// While faults last, a broker scrubs one segment in this many steps. So readers find much of the damage first.
-const STEPS_PER_SCRUB: u64 = 25;
+/// A quota pauses a repair at one fetch in this many. The answers are small, and a copy fetches a whole log.
+const FETCHES_PER_PAUSE: usize = 16;
 
-/// After the faults, a broker ends its pass and makes two whole ones. Further passes would take most of a run's time.
-const PASSES_AFTER_FAULTS: u32 = 3;
-
-/// The answers are small, and a copy fetches a whole log.
-const FETCHES_PER_STEP: usize = 16;
-
+/// What the world and the repairs of one broker know of each other.
 #[derive(Default)]
-pub(super) struct Healer {
-    steps: u64,
-    /// The end of the pause that a quota of the repair's source has imposed.
-    throttled_until: u64,
-    repair: Option<(TopicPartition, Box<Repair>)>,
-    /// For each damaged partition, the offset at which its next repair begins.
-    offsets: BTreeMap<TopicPartition, i64>,
-    /// For each partition, the offset at which its scrub continues.
-    scrubbed: BTreeMap<TopicPartition, i64>,
-    /// For each partition, the number of passes that have ended after the faults.
-    passes: BTreeMap<TopicPartition, u32>,
-    /// For each partition, the base offset of the segment that was active after the first of those passes.
-    last_active: BTreeMap<TopicPartition, i64>,
+pub(super) struct Workshop {
+    pub(super) is_repairing: Cell<bool>,
+    spare_bytes: Cell<u64>,
+    /// by which the machine's time of day is wrong
+    clock_offset_ms: Cell<i64>,
 }
 
-impl Healer {
-    pub(super) fn is_repairing(&self) -> bool {
-        self.repair.is_some()
+#[derive(Clone)]
+pub(super) struct Repairer {
+    pub(super) leadership: Arc<Leadership>,
+    pub(super) view: SimView,
+    pub(super) shared: Shared,
+    pub(super) workshop: Rc<Workshop>,
+}
+
+impl Host for Repairer {
+    type Sources = Shared;
+    type Task = Spawned;
+
+    fn id(&self) -> BrokerId {
+        BrokerId(self.leadership.id)
+    }
+
+    fn image(&self) -> Arc<ClusterImage> {
+        self.leadership.metadata.load_full()
+    }
+
+    fn damage(&self) -> &DamageBoard {
+        self.view.damage()
+    }
+
+    fn uptime_ms(&self) -> u64 {
+        self.shared.uptime_ms()
+    }
+
+    fn wall_ms(&self) -> i64 {
+        self.shared.wall_ms() + self.workshop.clock_offset_ms.get()
+    }
+
+    fn room(&self) -> Room {
+        Room::Simulated(self.workshop.spare_bytes.get())
+    }
+
+    fn new_sources(&self) -> Shared {
+        self.shared.clone()
+    }
+
+    fn start(&self, repair: LongRepair) -> Spawned {
+        self.shared.spawn(repair.run(self.clone()))
+    }
+
+    async fn on_shard<T: Send + 'static>(
+        &self,
+        partition: &TopicPartition,
+        work: impl FnOnce(&mut Partition) -> Result<T, LogError> + Send + 'static,
+    ) -> Result<T, RoundError> {
+        let partition = partition.clone();
+        Ok(self.shared.on_shard(move |shard| shard.run_on(&partition, work)).await?)
+    }
+
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, RoundError> {
+        pause(DISK_TIME).await;
+        Ok(work())
+    }
+
+    fn on_planned(&self, partition: &TopicPartition, repair: &Repair) {
+        self.workshop.is_repairing.set(true);
+        if repair.is_copy() {
+            let partition = partition.clone();
+            self.shared
+                .out(Output::Call(Box::new(move |world, node| world.judge_copy(node, &partition))));
+        }
+    }
+
+    fn on_finished(&self, partition: &TopicPartition, outcome: &RepairOutcome) {
+        self.workshop.is_repairing.set(false);
+        let (partition, outcome) = (partition.clone(), *outcome);
+        self.shared.out(Output::Call(Box::new(move |world, node| {
+            world.log(|| format!("broker {}: repair of {partition}: {outcome:?}", node + 1));
+            match outcome {
+                RepairOutcome::Healed => world.coverage.happened("replica repaired"),
+                RepairOutcome::Stalled { .. } => world.coverage.happened("repair waited"),
+                _ => {}
+            }
+        })));
+    }
+}
+
+impl Sources for Shared {
+    async fn ask_once(
+        &mut self,
+        broker: BrokerId,
+        partition: &TopicPartition,
+        wanted: &Range<i64>,
+    ) -> Option<PeerAnswer> {
+        let (partition, offset) = (partition.clone(), wanted.start);
+        self.call(move |world, node| {
+            let is_throttled = world.is_repair_throttled();
+            (!is_throttled)
+                .then(|| world.ask_for_records(node, node_of(broker), &partition, offset))
+        })
+        .await
+    }
+
+    async fn ask_patiently(
+        &mut self,
+        broker: BrokerId,
+        partition: &TopicPartition,
+        wanted: &Range<i64>,
+    ) -> PeerAnswer {
+        loop {
+            if let Some(answer) = self.ask_once(broker, partition, wanted).await {
+                return answer;
+            }
+            let micros = self.call(|world, _| world.rng.next_u64() % SECOND).await;
+            pause(Duration::from_micros(micros)).await;
+        }
     }
 }
 
@@ -67,120 +174,21 @@ impl Plan {
 }
 
 impl World {
-    pub(super) fn plan_repair_step(&mut self, node: usize, life: u64) {
-        if self.plan.needs_repairs() {
-            let interval = if self.is_healing { STEP_INTERVAL / 4 } else { STEP_INTERVAL };
-            self.schedule(self.now + interval, Event::RepairStep { node, life });
-        }
+    /// Tells a broker's repairs the room on its disk, and its time of day.
+    pub(super) fn update_workshop(&self, node: usize) {
+        let Some(process) = &self.nodes[node].process else { return };
+        let spare_bytes = if self.is_healing { u64::MAX } else { self.plan.spare_bytes() };
+        process.workshop.spare_bytes.set(spare_bytes);
+        process.workshop.clock_offset_ms.set(self.nodes[node].accidents.clock_offset_ms);
     }
 
-    pub(super) fn run_repair_step(&mut self, node: usize, life: u64) {
-        self.plan_repair_step(node, life);
-        let is_healing = self.is_healing;
-        let now = self.now;
-        let Some(process) = self.at(node) else { return };
-        if now < process.healer.throttled_until {
-            return;
+    fn is_repair_throttled(&mut self) -> bool {
+        let has_quota = self.plan.throttles_repairs() && !self.is_healing;
+        let is_throttled = has_quota && self.rng.below(FETCHES_PER_PAUSE) == 0;
+        if is_throttled {
+            self.coverage.happened("repair throttled");
         }
-        process.healer.steps += 1;
-        let steps = process.healer.steps;
-
-        if let Some((partition, repair)) = process.healer.repair.take() {
-            return self.continue_repair(node, partition, repair);
-        }
-
-        let damaged = process.shard.damage().take_partitions();
-        if !damaged.is_empty() {
-            let (partition, _) = damaged[steps as usize % damaged.len()].clone();
-            self.begin_repair(node, partition);
-        }
-        if steps % if is_healing { 2 } else { STEPS_PER_SCRUB } == 0 {
-            self.scrub_next(node);
-        }
-    }
-
-    /// Inspects one segment of each partition that was damaged anywhere.
-    fn scrub_next(&mut self, node: usize) {
-        let is_healing = self.is_healing;
-        for partition in self.rotten.keys().cloned().collect::<Vec<_>>() {
-            let Some(process) = self.at(node) else { return };
-            let passes = process.healer.passes.entry(partition.clone()).or_default();
-            if *passes == PASSES_AFTER_FAULTS {
-                self.scrub_last_active(node, &partition);
-                continue;
-            }
-
-            let offset = process.healer.scrubbed.remove(&partition).unwrap_or(0);
-            let log = process.shard.log_mut(&partition);
-            if let Some(inspection) = log.and_then(|log| inspection_from(log, offset)) {
-                process.healer.scrubbed.insert(partition.clone(), inspection.base_offset() + 1);
-                self.inspect_segment(node, &partition, inspection);
-            } else {
-                *passes += u32::from(is_healing);
-                if *passes == 1 {
-                    process.healer.last_active.insert(partition.clone(), offset - 1);
-                }
-                let _ = process.shard.run_on(&partition, |hosted| {
-                    hosted.log.on_scrubbed();
-                    Ok(())
-                });
-            }
-        }
-    }
-
-    /// Inspects that segment once it is closed, as a real broker's next pass would. A pass does not judge growing indexes.
-    fn scrub_last_active(&mut self, node: usize, partition: &TopicPartition) {
-        let Some(process) = self.at(node) else { return };
-        let Some(&base_offset) = process.healer.last_active.get(partition) else { return };
-        let Some(log) = process.shard.log_mut(partition) else { return };
-        if inspection_from(log, base_offset + 1).is_none() {
-            return;
-        }
-
-        process.healer.last_active.remove(partition);
-        if let Some(inspection) = inspection_from(log, base_offset) {
-            self.inspect_segment(node, partition, inspection);
-        }
-    }
-
-    fn inspect_segment(&mut self, node: usize, partition: &TopicPartition, inspection: Inspection) {
-        let findings = match inspection.run(&mut |_bytes| true) {
-            Ok(findings) => findings,
-            Err(error) => return self.fail("LogsLoad", format!("broker {}: {error}", node + 1)),
-        };
-        let Some(process) = self.at(node) else { return };
-        let _ = process.shard.run_on(partition, move |hosted| {
-            hosted.apply_findings(findings);
-            Ok(())
-        });
-    }
-
-    fn begin_repair(&mut self, node: usize, partition: TopicPartition) {
-        let now_ms = self.clock_ms(node);
-        let peers: Vec<BrokerId> =
-            (0..self.nodes.len()).filter(|peer| *peer != node).map(id_of).collect();
-        let Some(process) = self.at(node) else { return };
-        if let Some(inspection) =
-            process.shard.log_mut(&partition).and_then(|log| next_inspection(log))
-        {
-            return self.inspect_segment(node, &partition, inspection);
-        }
-
-        self.find_successors(node, &partition, &peers);
-        let room =
-            Room::Simulated(if self.is_healing { u64::MAX } else { self.plan.spare_bytes() });
-        let Some(process) = self.at(node) else { return };
-        let offset = process.healer.offsets.remove(&partition).unwrap_or(0);
-        let planned = process.shard.run_on(&partition, move |hosted| {
-            hosted.settle_damage();
-            hosted.plan_repair(offset, &peers, room, now_ms)
-        });
-        let Ok(Some(repair)) = planned else { return };
-        let is_copy = repair.is_copy();
-        process.healer.repair = Some((partition.clone(), Box::new(repair)));
-        if is_copy {
-            self.judge_copy(node, &partition);
-        }
+        is_throttled
     }
 
     /// Requires that a log is compared only if a disk has damage, or is older than its broker has reported.
@@ -193,68 +201,6 @@ impl World {
                 RULE,
                 format!("broker {} compares {partition} with another replica", node + 1),
             );
-        }
-    }
-
-    fn continue_repair(&mut self, node: usize, partition: TopicPartition, mut repair: Box<Repair>) {
-        if repair.question().is_none() {
-            return self.finish_repair(node, partition, *repair);
-        }
-
-        for _ in 0..FETCHES_PER_STEP {
-            let Some((peer, wanted)) = repair.question() else { break };
-            let answer = self.ask_for_records(node, node_of(peer), &partition, wanted.start);
-            repair.on_answer(answer);
-        }
-
-        let mut throttled_until = 0;
-        if self.plan.throttles_repairs() && !self.is_healing {
-            self.coverage.happened("repair throttled");
-            throttled_until = self.now + self.rng.next_u64() % SECOND;
-        }
-
-        let Some(process) = self.at(node) else { return };
-        process.healer.throttled_until = throttled_until;
-        process.healer.repair = Some((partition, repair));
-    }
-
-    /// Lets a leader that cannot serve offer its partition to the replicas that can.
-    fn find_successors(&mut self, node: usize, partition: &TopicPartition, peers: &[BrokerId]) {
-        let Some(process) = self.at(node) else { return };
-        let offsets = process.shard.run_on(partition, |hosted| Ok(hosted.offsets_to_hand_over()));
-        for offset in offsets.unwrap_or_default() {
-            let mut intact = peers.to_vec();
-            intact.retain(|peer| {
-                self.ask_for_records(node, node_of(*peer), partition, offset).can_serve()
-            });
-            if intact.is_empty() {
-                continue;
-            }
-
-            let Some(process) = self.at(node) else { return };
-            let _ = process.shard.run_on(partition, move |hosted| {
-                hosted.ask_handover(intact);
-                Ok(())
-            });
-            return;
-        }
-    }
-
-    fn finish_repair(&mut self, node: usize, partition: TopicPartition, repair: Repair) {
-        let now_ms = self.clock_ms(node);
-        let repaired = repair.finish();
-        let Some(process) = self.at(node) else { return };
-        let outcome =
-            process.shard.run_on(&partition, move |hosted| hosted.finish_repair(repaired, now_ms));
-        if let Ok(RepairOutcome::Stalled { next_offset }) = outcome {
-            process.healer.offsets.insert(partition.clone(), next_offset);
-        }
-
-        self.log(|| format!("broker {}: repair of {partition}: {outcome:?}", node + 1));
-        match outcome {
-            Ok(RepairOutcome::Healed) => self.coverage.happened("replica repaired"),
-            Ok(RepairOutcome::Stalled { .. }) => self.coverage.happened("repair waited"),
-            _ => {}
         }
     }
 

@@ -188,7 +188,7 @@ impl World {
 
         // A broker in the middle of a repair is the most interesting victim.
         let is_repairing = |node: &usize| {
-            self.nodes[*node].process.as_ref().is_some_and(|one| one.healer.is_repairing())
+            self.nodes[*node].process.as_ref().is_some_and(|one| one.workshop.is_repairing.get())
         };
         let repairing = (0..self.nodes.len()).find(is_repairing);
         let any_node = rng.below(self.nodes.len());

@@ -122,7 +122,7 @@ pub(super) enum Event {
         node: usize,
         life: u64,
     },
-    RepairStep {
+    Scrub {
         node: usize,
         life: u64,
     },
@@ -212,7 +212,7 @@ impl Event {
             | Self::AskForIsrs { node, life }
             | Self::CheckFollowers { node, life }
             | Self::Checkpoint { node, life }
-            | Self::RepairStep { node, life }
+            | Self::Scrub { node, life }
             | Self::Clean { node, life }
             | Self::Synced { node, life, .. }
             | Self::Coordinator { node, life, .. }
@@ -491,7 +491,10 @@ impl World {
                 self.checkpoint(node);
                 self.schedule(self.now + SECOND, Event::Checkpoint { node, life });
             }
-            Event::RepairStep { .. } => self.run_repair_step(node, life),
+            Event::Scrub { .. } => {
+                self.plan_scrub(node, life);
+                self.scrub_next(node);
+            }
             Event::Clean { .. } => self.clean(node, life),
             Event::Synced { partition, job, .. } => self.disk_has_synced(node, &partition, &job),
             Event::Coordinator { which, .. } => self.coordinator_tick(node, which),

@@ -75,6 +75,15 @@ fn broker_that_trusts_an_address() {
 }
 
 #[test]
+fn broker_that_tries_each_repair_once() {
+    is_found(
+        Mutant::RepairOnce,
+        "rotting-cards",
+        &[sim::brokers::rot::RULE, sim::brokers::views::RULE],
+    );
+}
+
+#[test]
 fn broker_that_serves_batches_unchecked() {
     is_found(
         Mutant::ServeUnchecked,

@@ -1,27 +1,33 @@
 //! Inspects and repairs the damaged partitions of this broker. The logs decide; this task reads, fetches and waits.
 //!
 //! It takes one partition at a time. A long or throttled repair gets a task of its own, so that it delays no other inspection or handover.
-#![allow(clippy::disallowed_methods, reason = "a driver: starts its task, waits between rounds")]
 
 pub(crate) mod copy_check;
+pub mod host;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_cluster::replication::repair_source::RepairSources;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
-use broker_storage::log::{LogError, PeerAnswer, Repair, RepairOutcome, Room, next_inspection};
+use broker_storage::log::{LogError, PeerAnswer, Repair, RepairOutcome, next_inspection};
+use broker_storage::mutants::{self, Mutant};
 use broker_storage::shard::{Partition, ShardGone};
 use broker_storage::threads::spawn_task;
-use proto_runtime::process::clock::now_ms;
-use tokio::sync::Semaphore;
-use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::Instant;
+use proto_runtime::process::pause::pause;
+use tokio::sync::{Semaphore, mpsc};
 use tracing::debug;
 
 use super::Recovery;
+use host::{Host, Sources};
+
+/// A moment, as the time since the broker's start.
+type Uptime = Duration;
+
+fn uptime(host: &impl Host) -> Uptime {
+    Duration::from_millis(host.uptime_ms())
+}
 
 const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(250);
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(15);
@@ -55,7 +61,7 @@ enum Round {
 }
 
 #[derive(Debug, thiserror::Error)]
-enum RoundError {
+pub enum RoundError {
     #[error(transparent)]
     Log(#[from] LogError),
     #[error(transparent)]
@@ -69,27 +75,27 @@ enum RoundError {
 /// The next attempt for a partition whose damage has remained.
 #[derive(Debug, Clone, Copy)]
 struct Retry {
-    due: Instant,
+    due: Uptime,
     pause: Duration,
 }
 
 impl Retry {
     /// Schedules the attempt after one that started at `begun`. The pause doubles, and is longer after a slow retry.
-    fn after(last: Option<Self>, begun: Instant) -> Self {
+    fn after(last: Option<Self>, begun: Uptime, now: Uptime) -> Self {
         let Some(last) = last else {
-            return Self { due: Instant::now() + FIRST_RETRY_PAUSE, pause: FIRST_RETRY_PAUSE };
+            return Self { due: now + FIRST_RETRY_PAUSE, pause: FIRST_RETRY_PAUSE };
         };
 
         let pause = MAX_RETRY_PAUSE.min(last.pause * 2);
-        let min_idle_time = begun.elapsed() * RETRY_TIME_PARTS;
-        Self { due: Instant::now() + pause.max(min_idle_time.min(FIRST_REST)), pause }
+        let min_idle_time = (now - begun) * RETRY_TIME_PARTS;
+        Self { due: now + pause.max(min_idle_time.min(FIRST_REST)), pause }
     }
 }
 
 /// The pause of a partition whose next attempt would read the same bytes, with the same result. Its leader can still hand over.
 #[derive(Debug)]
 struct Rest {
-    since: Instant,
+    since: Uptime,
     length: Duration,
     /// The state of the other replicas when the attempt began.
     peers: Vec<PeerState>,
@@ -102,8 +108,8 @@ struct PeerState {
     is_in_sync: bool,
 }
 
-fn peer_states(recovery: &Recovery, partition: &TopicPartition) -> Vec<PeerState> {
-    let image = recovery.cluster.metadata.load();
+fn peer_states(host: &impl Host, partition: &TopicPartition) -> Vec<PeerState> {
+    let image = host.image();
     let Some(state) = image.partition(&partition.topic, partition.partition) else {
         return Vec::new();
     };
@@ -117,15 +123,15 @@ fn peer_states(recovery: &Recovery, partition: &TopicPartition) -> Vec<PeerState
 
 impl Rest {
     /// The first attempt may have met a replica that was just starting, so it is repeated without a rest.
-    fn after(last: Option<Self>, peers: Vec<PeerState>) -> Self {
+    fn after(last: Option<Self>, peers: Vec<PeerState>, now: Uptime) -> Self {
         let repeated = last.filter(|last| last.peers == peers);
         let length =
             repeated.map_or(Duration::ZERO, |last| (4 * last.length).clamp(FIRST_REST, MAX_REST));
-        Self { since: Instant::now(), length, peers }
+        Self { since: now, length, peers }
     }
 
-    fn continues(&self, peers: &[PeerState]) -> bool {
-        self.since.elapsed() < self.length && self.peers == peers
+    fn continues(&self, peers: &[PeerState], now: Uptime) -> bool {
+        now - self.since < self.length && self.peers == peers
     }
 }
 
@@ -137,57 +143,53 @@ pub fn start(recovery: &Arc<Recovery>) {
 /// The result of a long repair's task.
 struct LongRound {
     partition: TopicPartition,
-    begun: Instant,
+    begun: Uptime,
     peers: Vec<PeerState>,
     round: Round,
 }
 
-/// The partitions whose repairs have a task of their own.
-struct LongRepairs {
-    partitions: BTreeSet<TopicPartition>,
-    tasks: JoinSet<LongRound>,
+/// A repair with a task of its own.
+pub struct LongRepair {
+    partition: TopicPartition,
     turns: Arc<Semaphore>,
+    results: mpsc::Sender<LongRound>,
 }
 
-impl LongRepairs {
-    fn start(&mut self, recovery: Arc<Recovery>, partition: TopicPartition) {
-        self.partitions.insert(partition.clone());
-        let turns = self.turns.clone();
-        self.tasks.spawn(async move {
-            let _turn = turns.acquire().await;
-            let begun = Instant::now();
-            let peers = peer_states(&recovery, &partition);
+impl LongRepair {
+    pub async fn run(self, host: impl Host) {
+        let Self { partition, turns, results } = self;
+        let turn = turns.acquire().await;
+        let begun = uptime(&host);
+        let peers = peer_states(&host, &partition);
 
-            let mut sources =
-                RepairSources::new(BrokerId(recovery.cluster.id), recovery.cluster.clone());
-            let mut healer = Healer {
-                recovery: &recovery,
-                partition: &partition,
-                sources: &mut sources,
-                is_long: true,
-            };
-            let round = healer.run_round().await.unwrap_or_else(|error| {
-                debug!("[{partition}] The repair is retried: {error}");
-                Round::Damaged
-            });
-            LongRound { partition, begun, peers, round }
+        let mut sources = host.new_sources();
+        let mut healer =
+            Healer { host: &host, partition: &partition, sources: &mut sources, is_long: true };
+        let round = healer.run_round().await.unwrap_or_else(|error| {
+            debug!("[{partition}] The repair is retried: {error}");
+            Round::Damaged
         });
+
+        drop((sources, turn));
+        // The receiver ends only together with this task.
+        let _ = results.send(LongRound { partition, begun, peers, round }).await;
     }
 }
 
-async fn run(recovery: Arc<Recovery>) {
-    let board = recovery.replicas.shards().damage();
+/// Runs one round after another, until the shards stop.
+pub async fn run<H: Host>(host: H) {
+    let board = host.damage();
     let mut retries: BTreeMap<TopicPartition, Retry> = BTreeMap::new();
     let mut rests: BTreeMap<TopicPartition, Rest> = BTreeMap::new();
+    let mut long: BTreeMap<TopicPartition, H::Task> = BTreeMap::new();
     let turns = Arc::new(Semaphore::new(MAX_LONG_REPAIRS));
-    let mut long = LongRepairs { partitions: BTreeSet::new(), tasks: JoinSet::new(), turns };
+    let (results, mut long_rounds) = mpsc::channel(MAX_LONG_REPAIRS);
     loop {
-        let mut sources =
-            RepairSources::new(BrokerId(recovery.cluster.id), recovery.cluster.clone());
+        let mut sources = host.new_sources();
         let mut former = std::mem::take(&mut retries);
         for (partition, has_new_work) in board.take_partitions() {
             let last = if has_new_work { None } else { former.remove(&partition) };
-            if let Some(waiting) = last.filter(|retry| Instant::now() < retry.due) {
+            if let Some(waiting) = last.filter(|retry| uptime(&host) < retry.due) {
                 retries.insert(partition, waiting);
                 continue;
             }
@@ -195,17 +197,18 @@ async fn run(recovery: Arc<Recovery>) {
             if has_new_work {
                 rests.remove(&partition);
             }
-            let peers = peer_states(&recovery, &partition);
-            let is_resting = rests.get(&partition).is_some_and(|rest| rest.continues(&peers));
+            let peers = peer_states(&host, &partition);
+            let is_resting =
+                rests.get(&partition).is_some_and(|rest| rest.continues(&peers, uptime(&host)));
 
-            let begun = Instant::now();
+            let begun = uptime(&host);
             let mut healer = Healer {
-                recovery: &recovery,
+                host: &host,
                 partition: &partition,
                 sources: &mut sources,
                 is_long: false,
             };
-            let round = if is_resting || long.partitions.contains(&partition) {
+            let round = if is_resting || long.contains_key(&partition) {
                 healer.inspect_and_hand_over().await.map(|()| Round::Damaged)
             } else {
                 healer.run_round().await
@@ -214,54 +217,64 @@ async fn run(recovery: Arc<Recovery>) {
                 Ok(Round::Whole) => continue,
                 Ok(Round::Damaged) => {}
                 Ok(Round::Exhausted) => {
-                    let rest = Rest::after(rests.remove(&partition), peers);
+                    let rest = Rest::after(rests.remove(&partition), peers, uptime(&host));
                     rests.insert(partition.clone(), rest);
                 }
-                Ok(Round::NeedsLongRepair) => long.start(recovery.clone(), partition.clone()),
+                Ok(Round::NeedsLongRepair) => {
+                    let repair = LongRepair {
+                        partition: partition.clone(),
+                        turns: turns.clone(),
+                        results: results.clone(),
+                    };
+                    long.insert(partition.clone(), host.start(repair));
+                }
                 Err(RoundError::Gone(_) | RoundError::Cancelled(_)) => return,
                 Err(error) => debug!("[{partition}] The repair is retried: {error}"),
             }
 
-            retries.insert(partition, Retry::after(last, begun));
+            if !mutants::is_active(Mutant::RepairOnce) {
+                retries.insert(partition, Retry::after(last, begun, uptime(&host)));
+            }
         }
         drop(sources);
         rests.retain(|partition, _| retries.contains_key(partition));
 
         // Each round visits all damaged partitions. With thousands of them, it has to serve more than one.
         let waiting = u32::try_from(retries.len()).unwrap_or(u32::MAX);
-        tokio::time::sleep(PAUSE_PER_RETRY * waiting).await;
+        pause(PAUSE_PER_RETRY * waiting).await;
 
         let due = retries.values().map(|retry| retry.due).min();
         tokio::select! {
-            () = board.wait_for_change() => {}
-            () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
-            Some(Ok(LongRound { partition, begun, peers, round })) = long.tasks.join_next() => {
-                long.partitions.remove(&partition);
+            biased;
+            Some(LongRound { partition, begun, peers, round }) = long_rounds.recv() => {
+                long.remove(&partition);
                 if round == Round::Exhausted {
-                    let rest = Rest::after(rests.remove(&partition), peers);
+                    let rest = Rest::after(rests.remove(&partition), peers, uptime(&host));
                     rests.insert(partition.clone(), rest);
                 }
-                retries.entry(partition).and_modify(|last| *last = Retry::after(Some(*last), begun));
+                retries.entry(partition).and_modify(|last| *last = Retry::after(Some(*last), begun, uptime(&host)));
             }
+            () = board.wait_for_change() => {}
+            () = pause(due.unwrap_or_default().saturating_sub(uptime(&host))), if due.is_some() => {}
         }
     }
 }
 
 /// One round on one partition.
-struct Healer<'a> {
-    recovery: &'a Recovery,
+struct Healer<'a, H: Host> {
+    host: &'a H,
     partition: &'a TopicPartition,
-    sources: &'a mut RepairSources,
+    sources: &'a mut H::Sources,
     /// The round has a task of its own, so it may take any time.
     is_long: bool,
 }
 
-impl Healer<'_> {
+impl<H: Host> Healer<'_, H> {
     async fn on_shard<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Partition) -> Result<T, LogError> + Send + 'static,
     ) -> Result<T, RoundError> {
-        Ok(self.recovery.replicas.shards().run_on(self.partition.clone(), work).await??)
+        self.host.on_shard(self.partition, work).await
     }
 
     /// Inspects the suspect segments, and tries each repair once.
@@ -310,16 +323,17 @@ impl Healer<'_> {
 
     /// Returns the replicas in sync that serve the first of these offsets that any of them serves.
     async fn find_successors(&mut self, offsets: &[i64]) -> Vec<BrokerId> {
-        let image = self.recovery.cluster.metadata.load_full();
+        let image = self.host.image();
         let state = image.partition(&self.partition.topic, self.partition.partition);
         let mut peers = state.map(|state| BrokerId::list(&state.isr)).unwrap_or_default();
-        peers.retain(|peer| peer.get() != self.recovery.cluster.id);
+        peers.retain(|peer| *peer != self.host.id());
 
         let mut intact = Vec::new();
         for &offset in offsets {
             for &peer in &peers {
-                let answer = self.sources.ask(peer, self.partition, &(offset..offset + 1)).await;
-                if answer.is_ok_and(|answer| answer.can_serve()) {
+                let answer =
+                    self.sources.ask_once(peer, self.partition, &(offset..offset + 1)).await;
+                if answer.is_some_and(|answer| answer.can_serve()) {
                     intact.push(peer);
                 }
             }
@@ -338,7 +352,7 @@ impl Healer<'_> {
         };
 
         // Consumers wait for the result, so it reads as fast as it can.
-        let findings = spawn_blocking(move || inspection.run(&mut |_bytes| true)).await??;
+        let findings = self.host.on_disk(move || inspection.run(&mut |_bytes| true)).await??;
         self.on_shard(move |hosted| {
             hosted.apply_findings(findings);
             Ok(true)
@@ -350,20 +364,20 @@ impl Healer<'_> {
         let Some(peers) = self.other_replicas() else {
             return Ok(None);
         };
-        let room = Room::AboveMinimum(self.recovery.settings.config().log_dir_min_free_bytes);
-        self.on_shard(move |hosted| hosted.plan_repair(offset, &peers, room, now_ms())).await
+        let (room, now_ms) = (self.host.room(), self.host.wall_ms());
+        self.on_shard(move |hosted| hosted.plan_repair(offset, &peers, room, now_ms)).await
     }
 
     /// Returns the other replicas, the leader and those in sync first. `None`: they are not known yet, which must not count as none.
     fn other_replicas(&self) -> Option<Vec<BrokerId>> {
-        let image = self.recovery.cluster.metadata.load();
+        let image = self.host.image();
         let state = image.partition(&self.partition.topic, self.partition.partition)?;
-        if !state.replicas.contains(&self.recovery.cluster.id) {
+        if !state.replicas.contains(&self.host.id().get()) {
             return None;
         }
 
         let mut others = state.replicas.clone();
-        others.retain(|id| *id != self.recovery.cluster.id);
+        others.retain(|id| *id != self.host.id().get());
         others.sort_by_key(|id| (*id != state.leader, !state.isr.contains(id)));
         Some(BrokerId::list(&others))
     }
@@ -377,11 +391,13 @@ impl Healer<'_> {
             return Ok(None);
         }
 
+        self.host.on_planned(self.partition, &repair);
         let mut fetched_bytes = 0;
         while let Some((peer, wanted)) = repair.question() {
             let answer = if self.is_long {
-                self.sources.ask_and_wait(peer, self.partition, &wanted).await
-            } else if let Ok(answer) = self.sources.ask(peer, self.partition, &wanted).await {
+                self.sources.ask_patiently(peer, self.partition, &wanted).await
+            } else if let Some(answer) = self.sources.ask_once(peer, self.partition, &wanted).await
+            {
                 answer
             } else {
                 return Ok(None);
@@ -390,15 +406,19 @@ impl Healer<'_> {
                 fetched_bytes += records.bytes.len() as u64;
             }
 
-            repair = spawn_blocking(move || {
-                repair.on_answer(answer);
-                repair
-            })
-            .await?;
+            repair = self
+                .host
+                .on_disk(move || {
+                    repair.on_answer(answer);
+                    repair
+                })
+                .await?;
         }
 
-        let repaired = spawn_blocking(move || repair.finish()).await?;
-        let outcome = self.on_shard(move |hosted| hosted.finish_repair(repaired, now_ms())).await?;
+        let repaired = self.host.on_disk(move || repair.finish()).await?;
+        let now_ms = self.host.wall_ms();
+        let outcome = self.on_shard(move |hosted| hosted.finish_repair(repaired, now_ms)).await?;
+        self.host.on_finished(self.partition, &outcome);
         Ok(Some((outcome, fetched_bytes)))
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! **What is real**: the controller with its election, its reads and its writes in ZooKeeper; registration; the shard with
 //! its partitions, logs, files and cleaner; what followers ask and cut; the group coordinator; delivery to share groups; the lease and the
-//! failure detector; and the whole ZooKeeper server and its clients' session machine. **What is simulated**: the network, the
-//! clocks, what a power cut leaves of files, and the loops that only carry things from one of these to the next.
+//! failure detector; and the whole ZooKeeper server and its clients' session machine. The loops of the session, the lease, the watches,
+//! the repairs and the offers of full disks are real too: `task` polls their futures. **What is simulated**: the network, the
+//! clocks, what a power cut leaves of files, and the other loops, which only carry things from one of these to the next.
 //!
 //! | file | what it is |
 //! | --- | --- |
@@ -12,22 +13,23 @@
 //! | `net`, `packets`, `late` | connections between all parts; lost and rejected packets; late requests |
 //! | `slow` | slow syncs and narrow links |
 //! | `zookeeper` | a real server without files, and what is written in it |
-//! | `session`, `task`, `local_logs` | the broker's part in the cluster, as one task; the logs as that task sees them |
-//! | `lease`, `watchers` | its own lease; its watch on the leases of others |
+//! | `session`, `task`, `wires` | the line between the world and a broker's tasks; their executor; their connections |
+//! | `member`, `local_logs` | the host of the broker's loops for session and controller; the logs as they see them |
+//! | `lease`, `watchers` | the same for its own lease, and for its watch on the leases of others |
 //! | `broker`, `requests`, `replication`, `channel` | the carrying in one broker: requests, followers, the controller's ways |
 //! | `coordinators`, `groups`, `transactions` | the same around its coordinators |
 //! | `shares` | the same around its delivery to a share group |
 //! | `disk`, `space`, `retention` | a broker's files; full disks; retention with its clock and its settings |
 //! | `compaction`, `absences` | keys and cleaners; machines that are switched off |
 //! | `ordinary` | days without an accident |
-//! | `rot`, `hints`, `repairs` | damage in old segments and in the other files; scrubs and repairs |
+//! | `rot`, `hints`, `scrubs`, `repairs` | damage in old segments and in the other files; its discovery; the host of the repairs |
 //! | `model`, `views` | what a consumer may see; the comparison of each replica with that |
 //! | `accident_plan`, `accidents`, `restores`, `remedies` | wrong disks, ZooKeepers, clocks and settings; the operator's answer |
 //! | `copies`, `accident_facts` | the committed records that are left on the disks |
 //! | `clients`, `transactional`, `operator` | producers, consumers, members of groups; producers of transactions; topics |
 //! | `subscribers`, `workers` | members of a consumer group and of a share group; the fetches of the latter |
 //! | `facts`, `group_facts`, `leaders`, `invariants` | what was seen, and what must never be |
-//! | `scenarios` | the situations of known bugs |
+//! | `scenarios`, `known_limits` | the situations of known bugs; plans that are expected to fail |
 //!
 //! # Faults
 //!

@@ -298,7 +298,13 @@ impl Log {
 
     /// Records the obstacle at which a copy has ended, and returns whether that has changed.
     pub(in crate::log) fn note_copy_obstacle(&mut self, obstacle: Option<RepairState>) -> bool {
+        self.state.damage.missed.is_resumed = false;
         std::mem::replace(&mut self.state.damage.missed.obstacle, obstacle) != obstacle
+    }
+
+    /// Records that a copy which waited for room has begun to write.
+    pub(in crate::log) fn note_copy_resumed(&mut self) {
+        self.state.damage.missed.is_resumed = true;
     }
 
     /// Stores what a start has to know about copied offsets, before their segments arrive. `unchecked` needs another comparison.

@@ -252,7 +252,12 @@ pub fn plan_repair(
     if !is_due || !log.state().allows(JobKind::Copy) {
         return Ok(None);
     }
-    Ok(Some(Repair(Remedy::Copy(Box::new(LogCopy::new(log, peers, room, now_ms))))))
+
+    let copy = LogCopy::new(log, peers, room, now_ms);
+    if copy.is_writing() {
+        log.note_copy_resumed();
+    }
+    Ok(Some(Repair(Remedy::Copy(Box::new(copy)))))
 }
 
 fn plan_derivation(

@@ -149,8 +149,10 @@ impl LogState {
         let needs_copy =
             self.damage.missed.obstacle.is_some_and(|state| state != RepairState::WaitsForReplica);
         report.has_open_work |= self.waits_for_check() && report.ranges.is_empty();
-        report.is_copy_stalled = needs_copy && report.ranges.is_empty() && !report.has_open_work;
-        report.has_open_work |= report.is_copy_stalled;
+        if needs_copy && report.ranges.is_empty() {
+            report.is_copy_stalled = !report.has_open_work && !self.damage.missed.is_resumed;
+            report.has_open_work = true;
+        }
         report
     }
 

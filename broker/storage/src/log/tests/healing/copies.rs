@@ -412,6 +412,12 @@ fn follower_whose_copy_waits_is_still_compacted() {
     replica.spare_bytes = u64::MAX;
     assert!(replica.log.damage_report().has_open_work);
     assert!(replica.log.damage_report().is_copy_stalled);
+
+    // A stop of its source has to wait for the next attempt that finds room.
+    for (bytes, is_stalled) in [(0, true), (u64::MAX, false)] {
+        plan_repair(&mut replica.log, 0, &[BrokerId(0)], Room::Simulated(bytes), NOW).unwrap();
+        assert_eq!(replica.log.damage_report().is_copy_stalled, is_stalled);
+    }
     replica.remove_tombstones(&mut history);
 
     leader.catch_up(&history);

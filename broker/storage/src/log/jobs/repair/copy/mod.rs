@@ -331,6 +331,10 @@ impl LogCopy {
         copy
     }
 
+    pub(super) fn is_writing(&self) -> bool {
+        matches!(self.step, Step::Writing(_))
+    }
+
     pub(super) fn bytes(&self) -> u64 {
         self.plan.bytes
     }

@@ -169,6 +169,9 @@ pub struct RequestedPass {
     pub is_done: bool,
 }
 
+/// The next step for a stalled copy.
+pub const STALLED_COPY_ADVICE: &str = "free space on that broker's disk, but remove nothing in the log directory. Its log names any other cause";
+
 /// A broker's answer for one log directory. Ranges and open work concern only the topics of the question.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -195,6 +198,15 @@ pub struct DirStatus {
 }
 
 impl DirStatus {
+    /// Describes the stalled copy of this broker, if it has one.
+    pub fn describe_stalled_copy(&self, broker: i32) -> Option<String> {
+        let partition = self.stalled_copy.as_ref()?;
+        Some(format!(
+            "Broker {broker} has to copy {partition} again, and that copy waits for disk space or has failed. Consumers may get \
+             deleted keys while that broker leads it."
+        ))
+    }
+
     /// Records the open work of one log. `stalled_copy` is its partition, if that work is a stalled copy.
     pub fn add_open_work(&mut self, stalled_copy: Option<String>) {
         if !self.has_open_work || stalled_copy.is_none() {
@@ -229,6 +241,10 @@ impl DirStatus {
             findings.push(Rule::Damage.warning(sentence, format!("{tool} --damage")));
         }
 
+        findings.extend(
+            self.describe_stalled_copy(broker)
+                .map(|sentence| Rule::Damage.warning(sentence, STALLED_COPY_ADVICE)),
+        );
         findings.extend(self.report.failing_disk(&folder, now_ms));
         findings
     }

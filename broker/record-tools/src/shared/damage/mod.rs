@@ -280,7 +280,9 @@ impl DamageTool {
                     "The logs in {dir} have {ranges}. --topic-list narrows the list."
                 ));
             }
-            if status.has_open_work {
+            if let Some(sentence) = status.describe_stalled_copy(broker) {
+                print_line(&sentence);
+            } else if status.has_open_work {
                 print_line(&format!(
                     "A segment in {dir} is suspect, and the broker is examining it, or a log there is being compared with another replica."
                 ));

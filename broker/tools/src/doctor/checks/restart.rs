@@ -3,7 +3,7 @@
 use proto_status::cluster::outage::is_same_host;
 use proto_status::cluster::{Server, State};
 use proto_status::doctor::facts::{Facts, Kafka, Kind, Partition, Topic, host_of};
-use proto_status::findings::damage::{Peer, SharedPartition};
+use proto_status::findings::damage::{Peer, STALLED_COPY_ADVICE, SharedPartition};
 use proto_status::findings::{Finding, Rule};
 
 use super::access::check_kafka_rights;
@@ -62,7 +62,10 @@ pub(super) fn check_restart(facts: &Facts) -> Vec<Finding> {
 
     // A broker that hangs would cause both errors, and they have the same remedy.
     let wait = now.or_else(|| check_copies(kafka, id));
-    [wait, always, check_ensemble(facts, id)].into_iter().flatten().collect()
+    [wait, always, check_stalled_copies(kafka, id), check_ensemble(facts, id)]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Reports the first other broker whose repair may need broker `id`.
@@ -70,6 +73,16 @@ fn check_copies(kafka: &Kafka, id: i32) -> Option<Finding> {
     let mut others = kafka.brokers.keys().filter(|other| **other != id);
     let sentence = others.find_map(|other| describe_peer(kafka, *other, id).explain_wait(id))?;
     Some(Rule::Restart.error(sentence, format!("kafka-doctor.sh --restart {id} --wait")))
+}
+
+/// Warns of the first other broker that may have to lead with a log that it could not copy. No wait ends that.
+fn check_stalled_copies(kafka: &Kafka, id: i32) -> Option<Finding> {
+    let others = kafka.brokers.keys().filter(|other| **other != id);
+    let mut peers =
+        others.map(|other| describe_peer(kafka, *other, id)).filter(|peer| !peer.shared.is_empty());
+    let sentence = peers
+        .find_map(|peer| peer.dirs?.iter().find_map(|dir| dir.describe_stalled_copy(peer.id)))?;
+    Some(Rule::Restart.warning(sentence, STALLED_COPY_ADVICE))
 }
 
 fn describe_peer(kafka: &Kafka, id: i32, source: i32) -> Peer<'_> {

@@ -245,6 +245,21 @@ fn restart_waits_for_a_copy_that_may_need_the_broker() {
 }
 
 #[test]
+fn stalled_copy_is_named_and_not_awaited() {
+    for restart in [None, Some(2)] {
+        let mut status = DirStatus::default();
+        status.add_open_work(Some("test-0".into()));
+        let mut facts = sound();
+        facts.restart = restart;
+        kafka(&mut facts).log_dirs[0].scrub = Some(status);
+
+        let text = texts(&facts);
+        assert!(text.contains("Broker 1 has to copy test-0 again"), "{text}");
+        assert!(!text.contains("still checks or copies"), "{text}");
+    }
+}
+
+#[test]
 fn restart_waits_for_a_broker_whose_repairs_are_unknown() {
     let mut facts = sound();
     kafka(&mut facts).silent.insert(1, None);

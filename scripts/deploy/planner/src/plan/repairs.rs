@@ -72,11 +72,9 @@ impl Layout<'_> {
 
     fn describe_stalled_copy(&self, n: usize) -> Option<String> {
         let Repairs::Answered(dirs) = &self.machines[n].facts.repairs else { return None };
-        let partition = dirs.iter().find_map(|dir| dir.stalled_copy.as_ref())?;
-        Some(format!(
-            "The broker has to copy {partition} again, and that copy waits for disk space or has failed. This run does not wait for \
-             that. The broker's log names the cause."
-        ))
+        let id = to_model_id(self.broker_ids[n]?);
+        let sentence = dirs.iter().find_map(|dir| dir.describe_stalled_copy(id))?;
+        Some(format!("{sentence} This run does not wait for that."))
     }
 
     /// Whether no repair ends this damage without the operator.

@@ -74,7 +74,7 @@ fn plan_names_what_no_wait_would_end() {
     let mut stalled = DirStatus::default();
     stalled.add_open_work(Some("orders-0".into()));
     for (repairs, expected) in [
-        (Repairs::Answered(vec![stalled]), "pi2: The broker has to copy orders-0 again"),
+        (Repairs::Answered(vec![stalled]), "pi2: Broker 3 has to copy orders-0 again"),
         (damage(RangeState::Lost), "pi2: Broker 3 cannot serve offsets 5 to 9 of orders-0"),
         (damage(RangeState::WaitsForRoom), "waits for disk space. This run does not wait"),
         (Repairs::Refused("its key has expired".into()), "cannot wait for that: its key"),

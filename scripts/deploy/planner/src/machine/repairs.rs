@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::ffi::CString;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use broker_common::config::{KafkaConfig, Settings};
 use broker_common::extensions::Extension;
@@ -17,7 +17,7 @@ use proto_client::kafka_client::{Connection, Options};
 use proto_status::findings::damage::{DirStatus, Question};
 
 use super::zookeeper::block_on;
-use super::{Host, read_file};
+use super::{Host, output, read_file};
 use crate::facts::Runs;
 use crate::health::{Cluster, Repairs};
 
@@ -76,22 +76,31 @@ fn ask_broker(file: &str, addresses: &[String]) -> Result<Repairs, Box<dyn Error
 
     // Debian gives a machine's own name a loopback address, which a listener with one address does not have.
     let bound = config.listeners.iter().find(|listener| listener.name == *name);
-    let own_addresses = bound.and_then(|bound| {
+    let of_file = bound.and_then(|bound| {
         let ip = bound.host.parse::<IpAddr>().ok().filter(|ip| !ip.is_unspecified())?;
         Some([bound.port, port].map(|port| Some(SocketAddr::new(ip, port))))
     });
 
-    // The file may have been edited since the broker's start, so the registered port and host get a try too.
-    let mut candidates: Vec<_> = own_addresses.into_iter().flatten().chain([None]).collect();
+    // The file may have been edited since the broker's start. So the registered host and the machine's addresses get a try too.
+    let listed = output("hostname", &["-I"]).unwrap_or_default();
+    let of_machine = listed.split_whitespace().filter_map(|ip| ip.parse().ok());
+    let mut candidates: Vec<_> = of_file.into_iter().flatten().chain([None]).collect();
+    candidates.extend(of_machine.map(|ip| Some(SocketAddr::new(ip, port))));
     candidates.dedup();
-    let mut answer = Repairs::NotAsked;
+
+    let begun = Instant::now();
+    let mut first_reason = None;
     for address in candidates {
-        answer = ask_at(&config, host.trim_matches(['[', ']']), port, address)?;
-        if !matches!(answer, Repairs::Silent(_)) {
+        match ask_at(&config, host.trim_matches(['[', ']']), port, address)? {
+            Repairs::Silent(reason) => first_reason = first_reason.or(Some(reason)),
+            answer => return Ok(answer),
+        }
+        // A broker that hangs would cost this time at each address.
+        if begun.elapsed() >= ANSWER_TIMEOUT {
             break;
         }
     }
-    Ok(answer)
+    Ok(Repairs::Silent(first_reason.unwrap_or_default()))
 }
 
 /// Asks the broker with this registered host and port. `address` is dialled in their place.

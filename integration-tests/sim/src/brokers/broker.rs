@@ -262,7 +262,7 @@ impl World {
             clock,
             shard,
             logs,
-            settings: TopicSettings::new(),
+            settings: TopicSettings::new(self.plan.topic),
             fence: Fence::new(id),
             image: Arc::default(),
             epoch: BrokerEpoch::NONE,

@@ -1,4 +1,5 @@
-//! Requests that the network holds back while their producer continues. The broker's side mirrors `handlers/late_requests.rs`.
+//! Requests that the network holds back while their producer continues. The broker's own `ProducerConnections` and
+//! coordinator decide which of them are late.
 
 use broker_cluster::coordinator::Producer;
 use broker_cluster::txn::connections::{ConnectionId, Purpose, Sender};

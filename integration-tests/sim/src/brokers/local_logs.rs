@@ -1,4 +1,4 @@
-//! A simulated broker's logs, as the elections by logs see them. Mirrors `service/recovery/local_logs.rs`.
+//! Shows a simulated broker's logs to the broker's own elections by logs. These logs have one directory and no topic ids.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

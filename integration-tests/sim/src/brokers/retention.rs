@@ -1,10 +1,13 @@
-//! Retention of simulated brokers, with the clock and the settings that it depends on. The decisions are those of the shard.
-//! The knowledge of a topic's settings mirrors `service/settings/stored_settings.rs`.
+//! Retention of simulated brokers, with the clock and the settings that it depends on. The broker's own shard decides what
+//! expires, and its own [`StoredSettings`] knows whether the settings can be trusted.
 
+use broker_common::config::TopicOverrides;
+use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_common::zk::access::retry;
 use broker_common::zk::paths;
 use broker_common::zk::settings::{self, Stored, Unknown};
+use broker_service::service::settings::stored_settings::{StoredSettings, topic_entity};
 use broker_storage::log::LogConfig;
 use broker_storage::shard::ClockNote;
 use proto_client::zk_client::ZkClient;
@@ -13,7 +16,7 @@ use super::accident_facts::AccidentEvent;
 use super::facts::Seen;
 use super::plan::MS;
 use super::session::{Output, Shared};
-use super::world::World;
+use super::world::{World, id_of};
 use super::zookeeper::MORNING_MS;
 
 pub(super) const RETENTION_KEY: &str = "retention.ms";
@@ -23,28 +26,31 @@ const DEFAULT_RETENTION_MS: i64 = 1000;
 
 /// A broker's knowledge of the settings of the clients' topic.
 pub(super) struct TopicSettings {
-    retention_ms: i64,
-    unknown: Option<Unknown>,
+    topic: &'static str,
+    overrides: TopicOverrides,
+    stored: StoredSettings,
 }
 
 impl TopicSettings {
-    pub(super) fn new() -> Self {
-        Self { retention_ms: DEFAULT_RETENTION_MS, unknown: Some(Unknown::NotRead) }
+    pub(super) fn new(topic: &'static str) -> Self {
+        let mut settings =
+            Self { topic, overrides: TopicOverrides::new(), stored: StoredSettings::default() };
+        settings.adopt(Err(Unknown::NotRead));
+        settings
     }
 
     pub(super) fn adopt(&mut self, stored: Stored) {
-        self.unknown = stored.as_ref().err().copied();
-        if let Ok(config) = stored {
-            let own = config.get(RETENTION_KEY).and_then(|ms| ms.parse().ok());
-            self.retention_ms = own.unwrap_or(DEFAULT_RETENTION_MS);
-        }
+        let in_force = self.overrides.clone();
+        self.stored.adopt_topic(self.topic, stored, &in_force, |next| self.overrides = next);
     }
 
     /// A broker reads the settings of a topic that ZooKeeper does not list only when it gets a role in it.
-    fn apply(&self, config: LogConfig, has_role: bool) -> LogConfig {
-        let unknown = self.unknown.filter(|why| has_role || *why != Unknown::NoTopic);
-        let unknown = unknown.map(|why| why.to_string().into());
-        LogConfig { retention_ms: self.retention_ms, unknown, ..config }
+    fn apply(&self, id: BrokerId, config: LogConfig, has_role: bool) -> LogConfig {
+        let why = self.stored.why_unknown(&topic_entity(self.topic));
+        let has_read = has_role || why != Some(Unknown::NoTopic);
+        let unknown = self.stored.describe_unknown(id.get(), self.topic).filter(|_| has_read);
+        let own_ms = self.overrides.get(RETENTION_KEY).and_then(|ms| ms.parse().ok());
+        LogConfig { retention_ms: own_ms.unwrap_or(DEFAULT_RETENTION_MS), unknown, ..config }
     }
 }
 
@@ -109,7 +115,8 @@ impl World {
             let partition = TopicPartition::new(self.plan.topic, index);
             let config = self.log_config(&partition);
             let Some(process) = self.at(node) else { return };
-            let config = process.settings.apply(config, process.fence.get(&partition).is_some());
+            let has_role = process.fence.get(&partition).is_some();
+            let config = process.settings.apply(id_of(node), config, has_role);
             if let Some(log) = process.shard.log_mut(&partition) {
                 log.set_config(config);
             }

@@ -98,8 +98,32 @@ impl StoredSettings {
         }
     }
 
+    /// Records what was read from a topic's znode. Values that differ from those `in_force` go to `put_in_force`.
+    pub fn adopt_topic(
+        &self,
+        topic: &str,
+        stored: Stored,
+        in_force: &TopicOverrides,
+        put_in_force: impl FnOnce(TopicOverrides),
+    ) {
+        let entity = topic_entity(topic);
+        let why = stored.as_ref().err().copied();
+        let next = stored.ok().filter(|next| next != in_force);
+        if next.is_none() && why == self.why_unknown(&entity) {
+            return;
+        }
+
+        // first the values, so that no log deletes by the former ones
+        if let Some(next) = next {
+            put_in_force(next);
+        }
+
+        self.set_unknown(&entity, why);
+        self.mark_outdated(topic);
+    }
+
     /// Describes the first znode with unknown settings that a topic's logs on broker `id` depend on.
-    pub(super) fn describe_unknown(&self, id: i32, topic: &str) -> Option<Arc<str>> {
+    pub fn describe_unknown(&self, id: i32, topic: &str) -> Option<Arc<str>> {
         let unknown = self.unknown();
         if unknown.is_empty() {
             return None;
@@ -165,20 +189,10 @@ impl StoredSettings {
 impl LiveSettings {
     /// Puts what was read from a topic's znode in force.
     pub fn adopt_topic_settings(&self, topic: &str, stored: Stored) {
-        let (overrides, unknown) = self.topic_settings(topic);
-        let why = stored.as_ref().err().copied();
-        let next = stored.ok().filter(|next| *next != overrides);
-        if next.is_none() && why == unknown {
-            return;
-        }
-
-        // first the values, so that no log deletes by the former ones
-        if let Some(next) = next {
+        let in_force = self.topic_overrides(topic);
+        self.stored.adopt_topic(topic, stored, &in_force, |next| {
             self.set_topic_overrides(topic, next);
-        }
-
-        self.stored.set_unknown(&topic_entity(topic), why);
-        self.stored.mark_outdated(topic);
+        });
     }
 
     fn topic_settings(&self, topic: &str) -> (TopicOverrides, Option<Unknown>) {

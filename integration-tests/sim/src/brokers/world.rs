@@ -278,7 +278,7 @@ pub struct World {
     pub(super) model: Model,
     pub coverage: Coverage,
     fingerprint: Fingerprint,
-    failure: Option<Failure>,
+    pub(super) failure: Option<Failure>,
     pub trace: bool,
     /// the folder of all disks, and their number
     place: PathBuf,
@@ -394,7 +394,7 @@ impl World {
         self.failure.clone().map_or(Ok(()), Err)
     }
 
-    fn step(&mut self) -> bool {
+    pub(super) fn step(&mut self) -> bool {
         if self.failure.is_some() {
             return false;
         }

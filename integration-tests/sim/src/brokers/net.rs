@@ -274,7 +274,7 @@ impl World {
                 Message::Bytes(frames) => {
                     let done = self.zookeeper.frames(self.now, conn, frames);
                     self.zookeeper_did(done);
-                    // Only now: a session that is due expires before ZooKeeper reads the frames.
+                    // Only now: if the frames do not save a session that is due, its expiry must count the silence before them.
                     let is_heard = self.zookeeper.reads(conn);
                     if let Some(node) = self.nodes.get_mut(from).filter(|_| is_heard) {
                         node.heard_by_zookeeper_at = self.now;

@@ -418,7 +418,15 @@ fn follower_whose_copy_waits_is_still_compacted() {
         plan_repair(&mut replica.log, 0, &[BrokerId(0)], Room::Simulated(bytes), NOW).unwrap();
         assert_eq!(replica.log.damage_report().is_copy_stalled, is_stalled);
     }
+
+    // The cleaner voids the saved comparison, so the next attempt begins with a new one.
+    replica.spare_bytes = 0;
+    replica.heal(&mut [&mut leader]);
+    replica.spare_bytes = u64::MAX;
     replica.remove_tombstones(&mut history);
+    assert!(replica.log.damage_report().is_copy_stalled);
+    plan_repair(&mut replica.log, 0, &[BrokerId(0)], room, NOW).unwrap();
+    assert!(!replica.log.damage_report().is_copy_stalled);
 
     leader.catch_up(&history);
     replica.heal(&mut [&mut leader]);

@@ -331,8 +331,8 @@ impl LogCopy {
         copy
     }
 
-    pub(super) fn is_writing(&self) -> bool {
-        matches!(self.step, Step::Writing(_))
+    pub(super) fn has_ended(&self) -> bool {
+        matches!(self.step, Step::Ended(_))
     }
 
     pub(super) fn bytes(&self) -> u64 {

@@ -99,8 +99,8 @@ fn broker_is_asked_with_its_own_login_and_without_the_rights_of_root() {
     let gather_facts = || pis.on(0, "/opt/kafka/libs/deploy-planner facts pi-node13");
     assert!(gather_facts().contains(r#""repairs":{"Answered":[{"#), "{}", gather_facts());
 
-    // The broker still listens at its former address.
-    for edit in ["s/:9092/:9094/", "s/10.77.0.1/0.0.0.0/"] {
+    // The broker still listens at its former address. No machine answers at 10.77.0.99.
+    for edit in ["s/:9092/:9094/", "s/10.77.0.1/10.77.0.99/", "s/10.77.0.99/0.0.0.0/"] {
         pis.on(0, &format!("sed -i {edit} {BROKER_FILE}"));
         assert!(gather_facts().contains(r#""repairs":{"Answered":[{"#), "{}", gather_facts());
     }

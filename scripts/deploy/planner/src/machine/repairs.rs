@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::ffi::CString;
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use broker_common::config::{KafkaConfig, Settings};
 use broker_common::extensions::Extension;
@@ -88,16 +88,11 @@ fn ask_broker(file: &str, addresses: &[String]) -> Result<Repairs, Box<dyn Error
     candidates.extend(of_machine.map(|ip| Some(SocketAddr::new(ip, port))));
     candidates.dedup();
 
-    let begun = Instant::now();
     let mut first_reason = None;
     for address in candidates {
         match ask_at(&config, host.trim_matches(['[', ']']), port, address)? {
             Repairs::Silent(reason) => first_reason = first_reason.or(Some(reason)),
             answer => return Ok(answer),
-        }
-        // A broker that hangs would cost this time at each address.
-        if begun.elapsed() >= ANSWER_TIMEOUT {
-            break;
         }
     }
     Ok(Repairs::Silent(first_reason.unwrap_or_default()))

@@ -10,7 +10,9 @@ use proto::escape;
 use proto_runtime::format::text::{format_count, format_size, format_time};
 use proto_runtime::process::clock::now_ms;
 use proto_status::findings::Finding;
-use proto_status::findings::damage::{Action, DirStatus, Preview, Range, RangeState, describe_dir};
+use proto_status::findings::damage::{
+    Action, DirStatus, Preview, Range, RangeState, STALLED_COPY_ADVICE, describe_dir,
+};
 use proto_status::scrub::Repair;
 
 use survey::Answer;
@@ -281,7 +283,7 @@ impl DamageTool {
                 ));
             }
             if let Some(sentence) = status.describe_stalled_copy(broker) {
-                print_line(&sentence);
+                print_line(&format!("{sentence} To go on with the copy, {STALLED_COPY_ADVICE}."));
             } else if status.has_open_work {
                 print_line(&format!(
                     "A segment in {dir} is suspect, and the broker is examining it, or a log there is being compared with another replica."

@@ -1,7 +1,7 @@
 //! Decides whose repairs the stop of a broker waits for, and names the damage that it does not wait for.
 
 use proto_runtime::format::text::format_count;
-use proto_status::findings::damage::{Range, RangeState};
+use proto_status::findings::damage::{Range, RangeState, STALLED_COPY_ADVICE};
 
 use super::Step;
 use super::layout::Layout;
@@ -74,7 +74,9 @@ impl Layout<'_> {
         let Repairs::Answered(dirs) = &self.machines[n].facts.repairs else { return None };
         let id = to_model_id(self.broker_ids[n]?);
         let sentence = dirs.iter().find_map(|dir| dir.describe_stalled_copy(id))?;
-        Some(format!("{sentence} This run does not wait for that."))
+        Some(format!(
+            "{sentence} This run does not wait for that. To go on with the copy, {STALLED_COPY_ADVICE}."
+        ))
     }
 
     /// Whether no repair ends this damage without the operator.

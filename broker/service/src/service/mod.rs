@@ -1,5 +1,5 @@
 //! One broker's parts, in rooms. A room uses only the rooms above it in this table, and receives the parts that it uses. Only
-//! the handlers and the program see the whole [`Broker`].
+//! the handlers, the connections that call them, and the program see the whole [`Broker`].
 //!
 //! | room | what |
 //! | --- | --- |

@@ -19,7 +19,7 @@ use super::ClusterView;
 /// Pause between two reads of the topics in ZooKeeper.
 const REREAD_PAUSE: Duration = Duration::from_secs(1);
 
-/// Starts the task that opens `cluster_known`.
+/// Starts the task that opens [`ClusterView::known`].
 pub fn start(cluster: &Arc<ClusterView>) {
     let cluster = cluster.clone();
     spawn_task(async move {

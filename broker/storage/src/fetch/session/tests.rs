@@ -114,6 +114,55 @@ fn sessions(slots: usize) -> FetchSessions {
 }
 
 #[test]
+fn follower_cannot_continue_the_session_of_another_one() {
+    let sessions = sessions(1);
+    let session_id = open(&sessions, 0, 1, true);
+    let continue_as = |replica_id| {
+        let request =
+            FetchRequest { replica_id, session_id, session_epoch: 1, ..FetchRequest::default() };
+        begin(&sessions, &request).context
+    };
+
+    assert!(matches!(continue_as(3), Context::Refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)));
+    assert!(matches!(continue_as(2), Context::Incremental { .. }));
+}
+
+#[test]
+fn high_watermark_is_repeated_after_a_diverging_answer() {
+    let usual = PartitionData { high_watermark: 5, ..PartitionData::default() };
+    let mut diverging = usual.clone();
+    diverging.diverging_epoch.end_offset = 5;
+
+    // The diverging answer is the first of its session, or a later one.
+    for earlier_answers in 0..2 {
+        let sessions = sessions(1);
+        let mut request = FetchRequest {
+            replica_id: 2,
+            session_epoch: INITIAL_EPOCH,
+            topics: vec![FetchTopic {
+                topic: "t".into(),
+                partitions: vec![FetchPartition::default()],
+                ..FetchTopic::default()
+            }],
+            ..FetchRequest::default()
+        };
+        let mut is_sent = |data: &PartitionData| {
+            let BegunFetch { context, wanted, .. } = begin(&sessions, &request);
+            let answer = |wanted| Answered { wanted, data: data.clone(), is_idle: false };
+            let outcome = sessions.finish(0, context, wanted.into_iter().map(answer).collect());
+            request.session_id = outcome.session_id;
+            request.session_epoch += 1;
+            !outcome.answers.is_empty()
+        };
+
+        (0..earlier_answers).for_each(|_| assert!(is_sent(&usual)));
+        assert!(is_sent(&diverging));
+        assert!(is_sent(&usual), "the follower has only cut its log");
+        assert!(!is_sent(&usual));
+    }
+}
+
+#[test]
 fn a_full_cache_gives_no_session_to_newcomers() {
     let sessions = sessions(2);
     assert_eq!(open(&sessions, 0, 3, false), 1);

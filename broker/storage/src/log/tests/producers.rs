@@ -120,6 +120,21 @@ fn retry_of_any_batch_in_the_log_gets_its_offset_before_and_after_a_restart() {
 }
 
 #[test]
+fn retry_is_found_without_the_offset_index() {
+    let (dir, mut log) = fresh(config());
+    for sequence in 0..100 {
+        send_numbered(&mut log, 7, sequence, 1).unwrap();
+    }
+    log.close(NOW).unwrap();
+    let mut log = open_log(dir.path(), options(config())).unwrap();
+    std::fs::remove_file(dir.path().join(segment::file_name(0, ".index"))).unwrap();
+
+    let retry = send_numbered(&mut log, 7, 10, 1).unwrap();
+    assert_eq!((retry.duplicate, retry.first_offset), (true, 10));
+    assert_eq!(send_numbered(&mut log, 7, 100, 1).unwrap().first_offset, 100);
+}
+
+#[test]
 fn new_producer_with_a_former_ones_id_is_not_taken_for_a_retry() {
     let (_dir, mut log) = fresh(config());
     for sequence in 0..20 {

@@ -130,6 +130,29 @@ fn segment_that_is_repaired_before_an_earlier_hole_gets_all_its_aborts() {
 }
 
 #[test]
+fn partial_repair_takes_no_empty_abort_for_the_end_of_a_committed_transaction() {
+    let mut history = History::default();
+    history.add_records(Some(7));
+    history.add_marker(7, true);
+    history.add_records(None);
+    history.add_marker(7, false);
+    (0..20).for_each(|_| history.add_records(None));
+    let [mut replica, mut peer] = pair(&history);
+
+    // The first repair fills only the later hole, so the commit marker stays hidden.
+    replica.flip(2, 65);
+    replica.flip(8, 100);
+    replica.scrub();
+    let mut damaged_peer = Replica::new(&history, config());
+    damaged_peer.flip(2, 65);
+    replica.heal(&mut [&mut damaged_peer]);
+    assert_eq!(replica.damaged(), [(2..3, RepairState::Lost)]);
+
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.rows(), peer.rows());
+}
+
+#[test]
 fn damaged_end_of_a_segment_may_hide_a_lost_segment_with_markers() {
     let history = aborted_across_segments();
     let [mut replica, mut peer] = pair(&history);

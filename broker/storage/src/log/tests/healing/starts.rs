@@ -52,6 +52,56 @@ fn compacted_log_keeps_its_start_if_its_first_epoch_begins_later() {
     assert_eq!(replica.rows(), peer.rows());
 }
 
+/// Returns a replica whose first segment has no record after a compaction, and one that is not compacted yet.
+fn pair_with_gap_at_the_start() -> [Replica; 2] {
+    let mut history = History::default();
+    history.pad(15);
+    history.add_keys(0..40);
+    history.pad(30);
+    let [mut replica, peer] = compacted_pair(&history);
+    replica.compact();
+    assert!(replica.rows()[0].0 >= replica.base_of(1));
+    [replica, peer]
+}
+
+fn assert_lost_start_comes_back(mut replica: Replica, mut peer: Replica) {
+    replica.restart(|replica| replica.remove_segment(0));
+    assert_eq!(replica.log.shared_start(), 0);
+
+    replica.heal(&mut [&mut peer]);
+    assert_eq!(replica.log.log_start(), 0);
+    assert_eq!(replica.table(), peer.table());
+}
+
+#[test]
+fn epochs_that_are_rebuilt_after_a_gap_of_compaction_hide_no_lost_start() {
+    let [mut replica, peer] = pair_with_gap_at_the_start();
+    let epochs = replica.log.dir().join(epoch::FILE);
+    replica.restart(|_| std::fs::write(&epochs, [0; 8]).unwrap());
+
+    assert_lost_start_comes_back(replica, peer);
+}
+
+#[test]
+fn recovery_keeps_the_first_epoch_before_a_gap_of_compaction() {
+    let [mut replica, peer] = pair_with_gap_at_the_start();
+    replica.log.take_flush_jobs().iter().for_each(|job| job.run().unwrap());
+    replica.open_again(false, true);
+    assert_eq!(replica.log.leader_epochs(), peer.log.leader_epochs());
+
+    assert_lost_start_comes_back(replica, peer);
+}
+
+#[test]
+fn log_that_was_compacted_before_its_epochs_were_stored_keeps_its_start() {
+    let [mut replica, peer] = pair_with_gap_at_the_start();
+    file::remove_if_exists(&replica.log.dir().join(epoch::FILE)).unwrap();
+    replica.open_again(false, true);
+    assert!(replica.log.leader_epochs()[0].start_offset > 0);
+
+    assert_lost_start_comes_back(replica, peer);
+}
+
 #[test]
 fn oldest_segments_that_no_replica_has_are_given_up() {
     let history = History::plain(30);

@@ -236,3 +236,40 @@ async fn ask_over_one_connection(
         pause(ASK_INTERVAL).await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use broker_common::clock::Clock;
+
+    use super::*;
+
+    /// A broker that gives these answers, and then closes the connection.
+    impl Voucher for std::vec::IntoIter<Vec<i32>> {
+        async fn list_brokers(&mut self) -> Option<Vec<i32>> {
+            self.next()
+        }
+    }
+
+    #[tokio::test]
+    async fn broker_without_metadata_denies_no_vouch() {
+        let leadership = Leadership {
+            id: 1,
+            lease: Arc::new(SharedLease::new(0, Clock::manual(Arc::default()))),
+            metadata: Arc::default(),
+            min_isr: Box::new(|_| 1),
+        };
+        let peer = BrokerId(2);
+        leadership.lease.with(|lease, now_ms| {
+            lease.on_renewed(now_ms, 18_000);
+            lease.on_vouch(peer, now_ms);
+        });
+
+        for (listed, is_denial) in [(vec![], false), (vec![2], true)] {
+            ask_over_one_connection(&leadership, peer, vec![listed].into_iter()).await;
+            let may_be_renewed = leadership.lease.with(|lease, now| lease.may_be_renewed(now));
+            assert_eq!(may_be_renewed, !is_denial);
+        }
+    }
+}

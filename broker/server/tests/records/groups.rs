@@ -9,17 +9,25 @@ use broker_cluster::group::Groups;
 use broker_cluster::group::coordinator::GroupCoordinator;
 use broker_cluster::group::driver::start as start_groups;
 use broker_cluster::replication::replica_manager::LeadershipListener;
-use broker_common::ids::{BrokerEpoch, LeaderEpoch};
+use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
+use broker_common::names::TopicPartition;
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::OFFSETS_TOPIC;
 use proto::kafka::ErrorCode;
+use proto::kafka::messages::leader_and_isr::{LeaderAndIsrPartitionState, LeaderAndIsrRequest};
 use proto::kafka::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use proto::kafka::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
+use proto::kafka::messages::update_metadata::{
+    UpdateMetadataPartitionState, UpdateMetadataRequest, UpdateMetadataTopicState,
+};
 use tracing::{Event, Level, Metadata, Subscriber, span};
 
-use super::support::{Client, Server, TEST_TIMEOUT, minutes_ago, start, start_with, wait_until};
+use super::followers::replicate;
+use super::support::{
+    Client, Server, TEST_TIMEOUT, minutes_ago, start, start_with, topic_id, wait_until,
+};
 
 fn commit_request(offset: i64) -> OffsetCommitRequest {
     OffsetCommitRequest {
@@ -212,6 +220,72 @@ async fn a_commit_waits_for_replicas_no_longer_than_configured() {
         }
     };
     tokio::time::timeout(TEST_TIMEOUT, commits).await.unwrap();
+}
+
+/// Lets the metadata name this leader of the group's partition, with brokers 1 and 2 in sync.
+fn list_leader(server: &Server, leader: i32, leader_epoch: i32) {
+    let state = UpdateMetadataPartitionState {
+        leader,
+        leader_epoch,
+        replicas: vec![1, 2],
+        isr: vec![1, 2],
+        ..Default::default()
+    };
+    let topic = UpdateMetadataTopicState {
+        topic_name: OFFSETS_TOPIC.into(),
+        topic_id: topic_id(OFFSETS_TOPIC),
+        partition_states: vec![state],
+        ..Default::default()
+    };
+    let update = UpdateMetadataRequest { topic_states: vec![topic], ..Default::default() };
+    server.broker.metadata.update(&update);
+}
+
+/// Gives the broker a lease of one millisecond, and waits until no renewal is expected.
+async fn end_lease(server: &Server) {
+    let lease = &server.broker.leadership.lease;
+    lease.with(|lease, now_ms| lease.on_renewed(now_ms, 1));
+    wait_until(async || !lease.is_valid() && !lease.is_renewal_late()).await;
+}
+
+#[tokio::test]
+async fn waiting_commit_is_refused_after_the_end_of_the_lease() {
+    let server = start_with("offsets.commit.timeout.ms=60000");
+    let groups = coordinator(&server, false).await;
+    list_leader(&server, 1, 3);
+    lead(&server, &groups, 3).await;
+    let mut client = server.client().await;
+    client.send(8, &commit_request(5)).await;
+    wait_until(async || server.log_end(TopicPartition::new(OFFSETS_TOPIC, 0)).await == 1).await;
+
+    end_lease(&server).await;
+    server.client().await.call(11, &replicate(OFFSETS_TOPIC, 1)).await;
+    let (_, answer) = client.receive::<OffsetCommitRequest>(8).await;
+    assert_eq!(answer.topics[0].partitions[0].error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+}
+
+/// The controller has died between its LeaderAndIsr and its UpdateMetadata.
+#[tokio::test]
+async fn role_that_the_metadata_lacks_needs_the_lease() {
+    let server = start();
+    let groups = coordinator(&server, false).await;
+    list_leader(&server, 2, 4);
+    let role = LeaderAndIsrPartitionState {
+        topic_name: OFFSETS_TOPIC.into(),
+        leader: 1,
+        leader_epoch: 5,
+        ..Default::default()
+    };
+    let request =
+        LeaderAndIsrRequest { ungrouped_partition_states: vec![role], ..Default::default() };
+    let lease = &server.broker.leadership.lease;
+    lease.with(|lease, now_ms| lease.before_leader_and_isr(BrokerId(1), &request, now_ms));
+    lead(&server, &groups, 5).await;
+    let mut client = server.client().await;
+    assert_eq!(fetch(&mut client).await.0, ErrorCode::NONE);
+
+    end_lease(&server).await;
+    assert_eq!(fetch(&mut client).await.0, ErrorCode::COORDINATOR_NOT_AVAILABLE);
 }
 
 /// Of half an hour and of two hours ago, while one hour is kept.

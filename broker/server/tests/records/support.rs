@@ -160,6 +160,11 @@ impl Server {
         }
     }
 
+    pub(crate) async fn log_end(&self, partition: TopicPartition) -> i64 {
+        let end = self.logs.shards().run_on(partition, |hosted| Ok(hosted.log.log_end()));
+        end.await.unwrap().unwrap()
+    }
+
     pub(crate) async fn client(&self) -> Client {
         let stream = TcpStream::connect(("127.0.0.1", self.port)).await.unwrap();
         Client { stream, correlation_id: 0 }

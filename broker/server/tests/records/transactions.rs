@@ -6,6 +6,7 @@ use broker_cluster::replication::replica_manager::LeadershipListener;
 use broker_cluster::txn::coordinator::TransactionCoordinator;
 use broker_cluster::txn::effect::Filter;
 use broker_common::ids::LeaderEpoch;
+use broker_common::names::TopicPartition;
 use broker_service::service::coordinators::{attach_groups, attach_transactions};
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
@@ -35,6 +36,7 @@ use proto::kafka::messages::write_txn_markers::{
 use proto::records::BatchOptions;
 
 use super::fetch::{fetch, texts};
+use super::followers::replicate;
 use super::support::{
     Client, Server, TEST_TIMEOUT, batch, pause_before_retry, produce, start_with, wait_until,
 };
@@ -481,4 +483,53 @@ async fn replaced_connection_is_closed_at_its_next_records_or_offsets() {
     second.send(3, &offsets).await;
     assert!(second.is_closed().await);
     assert_eq!(producer.end(true).await, ErrorCode::NONE);
+}
+
+/// A successor may lack the last records, so a decision in them must not end a transaction yet.
+#[tokio::test]
+async fn coordinator_loads_until_its_followers_have_its_records() {
+    let server = start_with("");
+    server.topic(TRANSACTIONS_TOPIC, 2, LogConfig::default(), false).await;
+    let loader = attach_transactions(&server.broker.coordinators);
+    let lead_both =
+        || (0..2).for_each(|index| loader.leads(TRANSACTIONS_TOPIC, index, LeaderEpoch(3)));
+    let describe = async |id: &str| {
+        let request = DescribeTransactionsRequest {
+            transactional_ids: vec![id.into()],
+            ..Default::default()
+        };
+        server.client().await.call(0, &request).await.transaction_states[0].error_code
+    };
+    let let_follower_catch_up = async |index| {
+        let mut request = replicate(TRANSACTIONS_TOPIC, 1);
+        request.topics[0].partitions[0].partition = index;
+        server.client().await.call(11, &request).await;
+    };
+
+    // Each partition gets one record that only this broker has.
+    lead_both();
+    let mut producers = Vec::new();
+    for (index, id) in [(0, "b"), (1, "a")] {
+        wait_until(async || describe(id).await == ErrorCode::TRANSACTIONAL_ID_NOT_FOUND).await;
+        let request = InitProducerIdRequest {
+            transactional_id: Some(id.into()),
+            transaction_timeout_ms: 60_000,
+            ..Default::default()
+        };
+        let mut producer = server.client().await;
+        producer.send(5, &request).await;
+        producers.push(producer);
+        let partition = TopicPartition::new(TRANSACTIONS_TOPIC, index);
+        wait_until(async || server.log_end(partition.clone()).await == 1).await;
+    }
+
+    // The second load begins later, so the first one has had the time to end.
+    (0..2).for_each(|index| loader.leadership_lost(TRANSACTIONS_TOPIC, index, LeaderEpoch(3)));
+    lead_both();
+    let_follower_catch_up(1).await;
+    wait_until(async || describe("a").await == ErrorCode::NONE).await;
+    assert_eq!(describe("b").await, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+
+    let_follower_catch_up(0).await;
+    wait_until(async || describe("b").await == ErrorCode::NONE).await;
 }

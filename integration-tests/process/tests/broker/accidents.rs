@@ -558,6 +558,27 @@ fn isr_of_an_older_zookeeper_does_not_decide() {
 }
 
 #[test]
+fn stop_does_not_hide_the_age_of_an_older_zookeeper() {
+    let mut machines = Machines::with_replicas(&[1]);
+    let path = broker_common::zk::paths::run_record(1);
+    let mut client = ZkClient::connect(machines.zookeeper_config.addr(), 60_000).unwrap();
+    let older = client.synced(&path).unwrap();
+    machines.stop(&[1]);
+    machines.start(1, &[]);
+
+    // The record of the broker's runs goes back after the start has compared it with the disk.
+    let mut client = ZkClient::connect(machines.zookeeper_config.addr(), 60_000).unwrap();
+    client.must(
+        OpCode::SetData,
+        &SetDataRequest { path: &path, data: older.as_deref(), version: -1 },
+    );
+    machines.stop(&[1]);
+
+    machines.start(1, &[]);
+    machines.await_line(1, "is older than the logs of this broker");
+}
+
+#[test]
 fn folder_without_an_id_does_not_take_over_the_next_topic_of_its_name() {
     // The folder of another cluster stands for that of a deleted topic. Each restart raises its epoch.
     let mut former = Machines::with_replicas(&[2, 1]);

@@ -57,6 +57,24 @@ fn replaced_broker_that_registers_again_gets_the_full_state() {
 }
 
 #[test]
+fn replaced_leader_that_registers_again_keeps_leading_while_another_broker_leaves() {
+    let mut world = World::new(&[0, 1, 2]);
+    world.create("t", &[&[1, 2]]);
+    world.in_sync("t", 0, &[1]);
+    world.on(Event::Brokers(registrations(&[0, 1, 2], Some(1))));
+    world.take();
+
+    let again = LiveBroker { epoch: BrokerEpoch(200), ..broker(1) };
+    world.on(Event::Brokers(vec![broker(0), again]));
+    for effect in world.take() {
+        if let Effect::Write(Write::SetState(_, state, _)) = effect {
+            assert_eq!(state.leader, BrokerId(1));
+        }
+    }
+    assert_eq!(world.leader("t", 0).map(|(leader, _)| leader), Some(1));
+}
+
+#[test]
 fn new_registration_leads_to_no_unclean_election() {
     let mut world = World::new(&[0, 1, 2]);
     world.create("unclean", &[&[1, 2]]);

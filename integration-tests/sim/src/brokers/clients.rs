@@ -649,3 +649,24 @@ fn commit(member_id: &str, generation: i32, offset: i64) -> CommitRequest {
         offsets: vec![(partition, CommittedOffset::from_offset(offset))],
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn transactional_producer_remembers_the_epoch_of_each_partition() {
+        let mut clients = Client::all(&Plan::calm(0).with_transactions());
+        clients.retain(|client| matches!(client.role, Role::Transactional(_)));
+        let producer = &mut clients[0];
+        producer.aim();
+        assert!(producer.learns(5));
+
+        // The producer sends a request to another partition, and returns.
+        producer.partition = TopicPartition::new("other", 0);
+        assert!(producer.learns(1));
+        producer.aim();
+        assert!(!producer.learns(4));
+        assert!(producer.learns(5));
+    }
+}

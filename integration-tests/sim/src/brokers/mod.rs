@@ -99,6 +99,8 @@ pub mod slow;
 mod space;
 mod subscribers;
 mod task;
+#[cfg(test)]
+mod tests;
 mod transactional;
 mod transactions;
 pub mod views;

@@ -402,3 +402,34 @@ fn changes_of(record: &[u8]) -> Vec<Change> {
         body => one(body).into_iter().collect(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::BufMut;
+    use proto::zk::OpCode;
+
+    use super::*;
+
+    /// The bytes of a record's header before its operation: session, cxid, zxid and time.
+    const IDS_AND_TIME_BYTES: usize = 28;
+
+    fn multi(operations: &[(OpCode, &[u8])]) -> Vec<u8> {
+        let mut record = vec![0; IDS_AND_TIME_BYTES];
+        record.put_i32(OpCode::Multi.code());
+        record.put_u32(operations.len() as u32);
+        for (op, body) in operations {
+            record.put_i32(op.code());
+            record.put_u32(body.len() as u32);
+            record.put_slice(body);
+        }
+        record
+    }
+
+    #[test]
+    fn failed_multi_changes_nothing() {
+        let delete = (OpCode::Delete, &b"\0\0\0\x02/a"[..]);
+        let bad_version = (OpCode::Error, &(-103_i32).to_be_bytes()[..]);
+        assert_eq!(changes_of(&multi(&[delete])).len(), 1);
+        assert!(changes_of(&multi(&[delete, bad_version])).is_empty());
+    }
+}

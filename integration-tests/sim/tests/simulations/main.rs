@@ -1,6 +1,7 @@
 //! Both services in deterministic worlds with faults, and the known bugs that the invariants must find.
 
 mod broker_mutants;
+mod broker_situations;
 mod brokers;
 mod ensemble_mutants;
 mod ensembles;

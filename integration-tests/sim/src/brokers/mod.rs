@@ -30,7 +30,7 @@
 //! | `subscribers`, `workers` | members of a consumer group and of a share group; the fetches of the latter |
 //! | `facts`, `group_facts`, `leaders`, `invariants` | what was seen, and what must never be |
 //! | `scenarios`, `known_limits` | the situations of known bugs; plans that are expected to fail |
-//! | `false_alarms` | tests of the checks themselves: lawful situations that resemble a fault |
+//! | `tests` | worlds that are led step by step into one situation, and lawful situations that must raise no alarm |
 //!
 //! # Faults
 //!
@@ -63,8 +63,6 @@ mod copies;
 pub mod coverage;
 mod disk;
 pub mod facts;
-#[cfg(test)]
-mod false_alarms;
 pub mod faults;
 pub mod group_facts;
 mod groups;

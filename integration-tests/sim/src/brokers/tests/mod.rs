@@ -1,5 +1,8 @@
 //! Each test leads a world into one situation, step by step. Most show that a simulated disk, client or fault acts as a real one.
 #![allow(clippy::unwrap_used, reason = "a test")]
+#![allow(clippy::disallowed_methods, reason = "files of simulated brokers")]
+
+mod false_alarms;
 
 use std::fs;
 use std::path::PathBuf;
@@ -45,7 +48,7 @@ impl World {
         self.run_until("the time to pass", |world| world.now >= end);
     }
 
-    fn run_until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) {
+    fn run_until(&mut self, what: &str, mut holds: impl FnMut(&mut Self) -> bool) {
         let deadline = self.now + PATIENCE;
         pause::set_simulated(true);
         while !holds(self) {
@@ -138,19 +141,38 @@ fn start_closes_the_session_that_a_stop_without_zookeeper_has_left() {
     assert!(world.now < world.plan.session_timeout_ms() * MS, "the session has expired instead");
 }
 
-#[test]
-fn requests_wait_for_a_lease_that_slow_syncs_delay_for_two_periods() {
+/// Returns a plan in which each sync of ZooKeeper takes 2.4 s.
+fn with_slow_syncs(session_ms: Option<u64>) -> Plan {
     let hardware =
         Hardware { zookeeper_sync: 2400 * MS, broker_sync: MS, link_bytes_per_second: 1 << 30 };
-    let plan = Plan {
+    Plan {
         hardware: Some(hardware),
-        session_ms: Some(MIN_SESSION_MS),
+        session_ms,
         max_lag_ms: 30_000,
         heal_at: 2 * PATIENCE,
         end_at: 2 * PATIENCE,
         ..small(0)
-    };
-    let mut world = World::started(plan, 4 * SECOND);
+    }
+}
+
+#[test]
+fn requests_wait_for_a_lease_that_has_ended_during_a_slow_registration() {
+    let mut world = World::started(with_slow_syncs(None), 4 * SECOND);
+    let node = world.plain_broker();
+    world.begin_fault(Kind::Kill, node, 10 * MS);
+    world.run_until("a registration", |world| world.is_registered(node));
+    let lease = world.at(node).unwrap().leadership.lease.clone();
+    assert!(!lease.is_valid(), "the registration was not slow");
+
+    world.run_until("a valid lease", |_| {
+        assert!(lease.is_valid() || lease.is_renewal_late());
+        lease.is_valid()
+    });
+}
+
+#[test]
+fn requests_wait_for_a_lease_that_slow_syncs_delay_for_two_periods() {
+    let mut world = World::started(with_slow_syncs(Some(MIN_SESSION_MS)), 4 * SECOND);
 
     // A restart causes many writes, behind which the renewals wait.
     world.begin_fault(Kind::Kill, world.plain_broker(), 10 * MS);

@@ -1,5 +1,4 @@
 //! Tests of the simulator's own checks. Each has a lawful situation that must raise no alarm, and its nearest neighbour.
-#![allow(clippy::disallowed_methods, reason = "files of simulated brokers")]
 
 use std::fs;
 
@@ -10,22 +9,21 @@ use broker_common::zk::log_reports::{Condition, LogReports, Position, Report};
 use broker_common::zk::paths;
 use broker_storage::log::simulated_sectors;
 use bytes::Bytes;
-use proto_runtime::process::pause;
 
-use super::accident_facts::AccidentEvent;
-use super::accident_plan::{Accident, AccidentKind, Outage};
-use super::accidents::Stage;
-use super::asks::Answer;
-use super::clients::{Client, Role};
-use super::facts::{Entry, Facts, Seen};
-use super::faults::{Fault, Kind};
-use super::hints::Hint;
-use super::net::{CLIENTS, Message, Party, ZOOKEEPER};
-use super::plan::{MS, Plan, SECOND, TOPIC};
-use super::rot::segments_in;
-use super::slow::Hardware;
-use super::world::{Event, World, id_of, node_of};
-use super::zookeeper::{Change, Op, TICK};
+use crate::brokers::accident_facts::AccidentEvent;
+use crate::brokers::accident_plan::{Accident, AccidentKind, Outage};
+use crate::brokers::accidents::Stage;
+use crate::brokers::asks::Answer;
+use crate::brokers::clients::{Client, Role};
+use crate::brokers::facts::{Entry, Facts, Seen};
+use crate::brokers::faults::{Fault, Kind};
+use crate::brokers::hints::Hint;
+use crate::brokers::net::{CLIENTS, Message, Party, ZOOKEEPER};
+use crate::brokers::plan::{MS, Plan, SECOND, TOPIC};
+use crate::brokers::rot::segments_in;
+use crate::brokers::slow::Hardware;
+use crate::brokers::world::{Event, World, id_of, node_of};
+use crate::brokers::zookeeper::{Change, Op, TICK};
 
 fn partition() -> TopicPartition {
     TopicPartition::new(TOPIC, 0)
@@ -58,23 +56,7 @@ fn whole_log(epoch: i32, end: i64) -> Report {
 impl World {
     /// Returns a cluster whose clients have worked for a few seconds.
     fn running(plan: Plan) -> Self {
-        let mut world = Self::new(plan);
-        world.run_for(4 * SECOND);
-        world
-    }
-
-    #[track_caller]
-    fn run_until(&mut self, mut is_reached: impl FnMut(&mut Self) -> bool) {
-        pause::set_simulated(true);
-        while !is_reached(self) {
-            assert!(self.step(), "the run has ended with {:?}", self.failure);
-        }
-    }
-
-    #[track_caller]
-    fn run_for(&mut self, time: u64) {
-        let end = self.now + time;
-        self.run_until(|world| world.now >= end);
+        Self::started(plan, 4 * SECOND)
     }
 
     /// Takes the name of the first invariant that was broken since the last call.
@@ -134,7 +116,7 @@ impl World {
     fn time_to_recover(&mut self) -> u64 {
         let healed_at = self.now;
         self.heal();
-        self.run_until(|world| world.coverage.checks.contains_key("Heals"));
+        self.run_until("the verdict", |world| world.coverage.checks.contains_key("Heals"));
         assert_eq!(self.alarm(), None);
         self.now - healed_at
     }
@@ -150,7 +132,7 @@ fn fetched_offset_may_lack_a_commit_that_was_answered_after_the_fetch() {
     };
     let earlier = asked_after(&world);
     world.restart_session(member);
-    world.run_until(|world| asked_after(world) > earlier);
+    world.run_until("a new question for the offset", |world| asked_after(world) > earlier);
 
     let done = world.facts.offset.0;
     world.see(&Seen::Commit { offset: done + 1, is_done: true });
@@ -176,7 +158,7 @@ fn frames_that_arrive_at_the_expiry_of_a_session_do_not_shorten_its_silence() {
         let message = Message::Bytes(Bytes::new());
         world.schedule(expiry, Event::Arrive { conn, to_server: true, message });
 
-        world.run_until(|world| world.nodes[node].registered_by.is_none());
+        world.run_until("the expiry", |world| world.nodes[node].registered_by.is_none());
         assert_eq!((world.now, world.nodes[node].heard_by_zookeeper_at), (expiry, expiry));
         assert_eq!(world.alarm(), alarm);
     }
@@ -201,7 +183,9 @@ fn disk_that_changes_while_zookeeper_is_empty_may_lack_committed_records() {
 fn replaced_leader_may_acknowledge_only_committed_records() {
     let (with_acks_all, with_acks_one) = (0, 2);
     let mut world = World::running(calm());
-    world.run_until(|world| !world.clients[with_acks_one].sent_with_acks_one().is_empty());
+    world.run_until("a record with acks=1", |world| {
+        !world.clients[with_acks_one].sent_with_acks_one().is_empty()
+    });
     world.see_succession(&state(2, 2, &[2]));
 
     for (client, alarm) in [(with_acks_all, None), (with_acks_one, Some("ReplacedLeaderIsSilent"))]
@@ -218,12 +202,12 @@ fn follower_may_join_the_isr_without_a_record_that_the_leader_has_deleted() {
         let mut world = World::running(calm().with_retention());
         let (leader, follower) = (world.leader(), world.follower());
         world.inject(Fault { kind: Kind::CutFromPeers, pick: follower as u64, lasts: 60 * SECOND });
-        world.run_until(|world| world.state().isr.len() == 2);
+        world.run_until("a smaller ISR", |world| world.state().isr.len() == 2);
         world.run_for(SECOND);
 
         if is_deleted {
             world.block(vec![(CLIENTS, leader)], world.plan.heal_at);
-            world.run_until(|world| {
+            world.run_until("the deletion of all records", |world| {
                 let start = world.at(leader).unwrap().shard.offsets()[&partition()].log_start;
                 start == world.committed_end()
             });
@@ -324,7 +308,7 @@ fn time_to_recover_begins_after_the_last_slow_sync() {
 
     let mut world = with_slow_syncs();
     world.operate(0);
-    world.run_until(|world| world.zookeeper.sync_backlog(world.now) > 0);
+    world.run_until("a waiting sync", |world| world.zookeeper.sync_backlog(world.now) > 0);
     assert_eq!(world.time_to_recover(), 13 * SECOND);
 }
 
@@ -334,16 +318,16 @@ fn time_to_recover_includes_the_session_of_a_dead_broker_that_registers_late() {
         let mut world = with_slow_syncs();
         let node = world.follower();
         world.begin_stop(node);
-        world.run_until(|world| world.nodes[node].registered_by.is_none());
+        world.run_until("the stop", |world| world.nodes[node].registered_by.is_none());
         (world, node)
     };
 
     // A first run finds the end of the registration's sync, and the second kills the broker during that sync.
     let (mut world, node) = restart();
-    world.run_until(|world| world.nodes[node].registered_by.is_some());
+    world.run_until("the registration", |world| world.nodes[node].registered_by.is_some());
     let registered_at = world.now;
     let (mut world, node) = restart();
-    world.run_until(|world| world.now >= registered_at - 500 * MS);
+    world.run_until("the middle of the sync", |world| world.now >= registered_at - 500 * MS);
 
     // Without the session file, the next run has to wait for the end of that session.
     world.kill(node);
@@ -402,7 +386,7 @@ fn only_the_leader_may_hand_over_in_a_session_without_a_registration() {
         world.kill(node);
         world.start(node);
         let states = world.facts.states.clone();
-        world.run_until(|world| session(world) != former);
+        world.run_until("a new session", |world| session(world) != former);
         assert_ne!(world.nodes[node].registered_by, session(&world));
 
         // The checks see the handover in place of the controller's reaction to the restart.

@@ -302,7 +302,7 @@ impl Log {
         std::mem::replace(&mut self.state.damage.missed.obstacle, obstacle) != obstacle
     }
 
-    /// Records that another attempt of a copy has begun to compare or to write.
+    /// Records that a copy which waited for room has found it.
     pub(in crate::log) fn note_copy_resumed(&mut self) {
         self.state.damage.missed.is_resumed = true;
     }

@@ -254,7 +254,7 @@ pub fn plan_repair(
     }
 
     let copy = LogCopy::new(log, peers, room, now_ms);
-    if !copy.has_ended() {
+    if copy.has_found_room(log) {
         log.note_copy_resumed();
     }
     Ok(Some(Repair(Remedy::Copy(Box::new(copy)))))

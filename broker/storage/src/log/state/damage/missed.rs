@@ -18,7 +18,7 @@ pub(in crate::log) struct Missed {
     pub(in crate::log) offsets: Option<Range<i64>>,
     /// The obstacle at which the last copy has ended. The log is compacted meanwhile.
     pub(in crate::log) obstacle: Option<RepairState>,
-    /// Whether another attempt has begun since that obstacle.
+    /// Whether a copy has found room since that obstacle.
     pub(in crate::log) is_resumed: bool,
 }
 

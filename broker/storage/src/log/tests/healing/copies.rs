@@ -425,8 +425,15 @@ fn follower_whose_copy_waits_is_still_compacted() {
     replica.spare_bytes = u64::MAX;
     replica.remove_tombstones(&mut history);
     assert!(replica.log.damage_report().is_copy_stalled);
+    for (bytes, is_stalled) in [(1, true), (u64::MAX, false)] {
+        plan_repair(&mut replica.log, 0, &[BrokerId(0)], Room::Simulated(bytes), NOW).unwrap();
+        assert_eq!(replica.log.damage_report().is_copy_stalled, is_stalled);
+    }
+
+    // A copy that has failed for another reason may fail in each attempt.
+    replica.log.note_copy_obstacle(Some(RepairState::Failed));
     plan_repair(&mut replica.log, 0, &[BrokerId(0)], room, NOW).unwrap();
-    assert!(!replica.log.damage_report().is_copy_stalled);
+    assert!(replica.log.damage_report().is_copy_stalled);
 
     leader.catch_up(&history);
     replica.heal(&mut [&mut leader]);

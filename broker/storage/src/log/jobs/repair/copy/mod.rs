@@ -331,8 +331,17 @@ impl LogCopy {
         copy
     }
 
-    pub(super) fn has_ended(&self) -> bool {
-        matches!(self.step, Step::Ended(_))
+    /// Returns whether this attempt has the room that the last one lacked. Before its comparison, it knows only the sizes of
+    /// this log's segments.
+    pub(super) fn has_found_room(&self, log: &Log) -> bool {
+        if !matches!(self.step, Step::Comparing(_)) {
+            return matches!(self.step, Step::Writing(_));
+        }
+        if log.state().damage.missed.obstacle != Some(RepairState::WaitsForRoom) {
+            return false;
+        }
+        let largest = log.state().segments.iter().map(|segment| segment.size()).max();
+        self.room.measure(&self.plan.dir).is_ok_and(|bytes| bytes > largest.unwrap_or(0))
     }
 
     pub(super) fn bytes(&self) -> u64 {

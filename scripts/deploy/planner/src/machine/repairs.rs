@@ -1,5 +1,6 @@
 //! Asks the machine's broker for its repairs as another broker does: on their listener, and with their key and login.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::ffi::CString;
 use std::net::{IpAddr, SocketAddr};
@@ -86,7 +87,8 @@ fn ask_broker(file: &str, addresses: &[String]) -> Result<Repairs, Box<dyn Error
     let of_machine = listed.split_whitespace().filter_map(|ip| ip.parse().ok());
     let mut candidates: Vec<_> = of_file.into_iter().flatten().chain([None]).collect();
     candidates.extend(of_machine.map(|ip| Some(SocketAddr::new(ip, port))));
-    candidates.dedup();
+    let mut seen = BTreeSet::new();
+    candidates.retain(|address| seen.insert(*address));
 
     let mut first_reason = None;
     for address in candidates {

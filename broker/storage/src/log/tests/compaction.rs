@@ -642,7 +642,6 @@ fn damaged_batch_is_reported_and_kept() {
     assert_eq!(log.segment_count(), before);
 }
 
-/// An idempotent producer whose records were deleted continues its sequence.
 /// Appends a value of the key `k` for an idempotent producer, and leaves it uncommitted.
 fn send_value(log: &mut Log, base_sequence: i32) -> Result<AppendInfo, LogError> {
     let options =
@@ -708,6 +707,7 @@ fn retry_of_a_removed_batch_is_known_after_a_start_from_a_resume_point() {
     assert_retries_outlast_their_originals(false);
 }
 
+/// An idempotent producer whose records were deleted continues its sequence.
 #[test]
 fn idempotent_producer_continues_after_a_start_without_snapshots() {
     let (dir, mut log) = fresh(compacted());

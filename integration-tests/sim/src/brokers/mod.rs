@@ -4,7 +4,7 @@
 //! its partitions, logs, files and cleaner; what followers ask and cut; the group coordinator; delivery to share groups; the lease and the
 //! failure detector; and the whole ZooKeeper server and its clients' session machine. The loops of the session, the lease, the watches,
 //! the repairs and the offers of full disks are real too: `task` polls their futures. **What is simulated**: the network, the
-//! clocks, what a power cut leaves of files, and the other loops, which only carry things from one of these to the next.
+//! clocks, what a power cut leaves of files, and the handlers and drivers that `integration-tests/README.md` lists.
 //!
 //! | file | what it is |
 //! | --- | --- |

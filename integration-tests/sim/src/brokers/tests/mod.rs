@@ -24,7 +24,7 @@ use super::slow::Hardware;
 use super::world::{Event, World, id_of};
 
 /// The simulated time after which a wait fails.
-const PATIENCE: u64 = 60 * SECOND;
+const LONGEST_WAIT: u64 = 60 * SECOND;
 
 fn data() -> TopicPartition {
     TopicPartition::new(TOPIC, 0)
@@ -49,7 +49,7 @@ impl World {
     }
 
     fn run_until(&mut self, what: &str, mut holds: impl FnMut(&mut Self) -> bool) {
-        let deadline = self.now + PATIENCE;
+        let deadline = self.now + LONGEST_WAIT;
         pause::set_simulated(true);
         while !holds(self) {
             assert!(self.now < deadline, "waited in vain for {what}");
@@ -149,8 +149,8 @@ fn with_slow_syncs(session_ms: Option<u64>) -> Plan {
         hardware: Some(hardware),
         session_ms,
         max_lag_ms: 30_000,
-        heal_at: 2 * PATIENCE,
-        end_at: 2 * PATIENCE,
+        heal_at: 2 * LONGEST_WAIT,
+        end_at: 2 * LONGEST_WAIT,
         ..small(0)
     }
 }

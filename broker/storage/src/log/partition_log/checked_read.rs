@@ -354,6 +354,12 @@ impl Log {
                 return found.ok_or(NoSpan::Flawed);
             }
 
+            // Between a gap and damage, no neighbour confirms the offset. The inspection decides about such a batch.
+            let follows_gap = judged.has_gap_before && batch.first_offset > offset;
+            if follows_gap && judged.following_offset(part.bytes.end, part.offsets.end).is_none() {
+                return found.ok_or(NoSpan::Flawed);
+            }
+
             let walked = found.get_or_insert(Walked {
                 first: batch,
                 last: batch,

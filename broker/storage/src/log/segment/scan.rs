@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 
-use broker_common::log_files::{Continuity, Flaw};
+use broker_common::log_files::{Continuity, Flaw, first_offset};
 use proto::records::{Batch, BatchHeader, RecordsError, V2_OVERHEAD};
 
 use crate::log::files::error::LogError;
@@ -54,6 +54,19 @@ pub(in crate::log) struct Judged {
 impl Judged {
     pub(in crate::log) fn end_position(&self) -> u64 {
         self.position + self.header.size as u64
+    }
+
+    /// Returns the offset at which the following batch begins, or `None` if its header is damaged. The walk ends at `end_position`,
+    /// and at `end_offset`.
+    pub(in crate::log) fn following_offset(
+        &self,
+        end_position: u64,
+        end_offset: i64,
+    ) -> Option<i64> {
+        match &self.following {
+            Some(following) => Some(first_offset(following)).filter(|first| *first < end_offset),
+            None => (self.end_position() == end_position).then_some(end_offset),
+        }
     }
 }
 

@@ -227,11 +227,7 @@ impl Inspection {
 
     /// Returns whether a batch has damage on one side and a gap on the other. Its offset may then be damaged too.
     fn is_unconfirmed(&self, judged: &Judged, follows_hole: bool) -> bool {
-        let following_offset = match judged.following {
-            Some(following) => Some(first_offset(&following)),
-            None if judged.end_position() == self.size => Some(self.offsets.end),
-            None => None,
-        };
+        let following_offset = judged.following_offset(self.size, self.offsets.end);
         let is_continued = following_offset == Some(judged.header.next_offset());
 
         // The damage may reach into the offset and the size, and leave an offset that is too low.

@@ -202,6 +202,30 @@ fn check(steps: &[u8], accidents: &[(Vec<PlacedFault>, Restart); 3]) {
     simulated_sectors::clear();
 }
 
+#[test]
+fn raised_offset_next_to_a_damaged_header_reaches_no_consumer() {
+    let mut history = History::default();
+    history.add_keys(0..60);
+    let config = || LogConfig { segment_bytes: 5000, ..config() };
+
+    // The next header gets an impossible offset, or an impossible size.
+    for damaged_byte in [0, 8] {
+        let [mut replica, mut peer] = [(); 2].map(|()| Replica::new(&history, config()));
+        let expected = replica.rows();
+        let [raised, next] = [2, 3].map(|offset| {
+            replica.log.state_mut().segments[0].locate(offset, Disk::Wait).unwrap().unwrap()
+        });
+        flip_bit(&replica.path(0, ".log"), raised.position + 7, 3);
+        flip_bit(&replica.path(0, ".log"), next.position + damaged_byte, 6);
+        replica.log.forget_checks();
+
+        let (rows, error) = replica.consume(0);
+        assert!(expected.starts_with(&rows) && error.is_some(), "byte {damaged_byte}");
+        replica.heal(&mut [&mut peer]);
+        assert!(replica.rows() == expected, "byte {damaged_byte}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 0, ..ProptestConfig::with_cases(ProptestConfig::default().cases / 8) })]
 

@@ -257,15 +257,6 @@ fn missing_log_next_to_an_older_zookeeper_is_an_expected_failure() {
     assert_eq!(failure.property, "SurvivorsStay", "{failure}");
 }
 
-/// A broker is killed just after it has copied a value and its tombstone. Its checkpoint still shows both as compacted, so the
-/// cleaner removes only the tombstone.
-#[test]
-fn kill_just_after_a_copy_is_an_expected_failure() {
-    let failure = World::new(Plan::random(1_799_140_003_684)).run().expect_err("a known limit");
-    assert_eq!(failure.property, "ReplicasMatchModel", "{failure}");
-    assert!(failure.what.contains("but the value at 63 is back"), "{failure}");
-}
-
 /// Every event of a run, as it is printed, in other processes.
 #[test]
 fn the_same_seed_is_the_same_run_to_the_byte() {

@@ -184,6 +184,9 @@ pub fn open_log_observed(
 
     loader.state.segments.active_mut().create_files()?;
     loader.state.set_cleaned_to(cleaned_to);
+    if !clean {
+        loader.state.forget_outdated_cleaned_to();
+    }
     loader.find_suspects(&markers)?;
 
     let mut log = Log::new(loader.state, loader.recovery_point, loader.resume, now_ms);

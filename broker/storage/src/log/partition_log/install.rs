@@ -327,8 +327,11 @@ impl Log {
         }
 
         // The source may have compacted these offsets less than this replica had, or more.
-        self.state.cleaned_to = self.state.cleaned_to.map(|to| to.min(offsets.start));
-        self.state.purged.raise(offsets.end, &self.state.dir);
+        let cleaned_to = self.state.cleaned_to;
+        self.state.cleaned_to = cleaned_to.map(|to| to.min(offsets.start));
+
+        // After a crash, this mark also shows that the cleaner's checkpoint is from before the copy. The swap syncs it.
+        self.state.purged.raise(offsets.end.max(cleaned_to.unwrap_or(0)), &self.state.dir);
         Ok(())
     }
 

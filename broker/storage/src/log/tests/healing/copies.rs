@@ -371,6 +371,29 @@ fn copy_brings_back_no_key_if_a_crash_restores_the_cleaners_checkpoint() {
 }
 
 #[test]
+fn combination_brings_back_no_key_if_a_crash_restores_the_cleaners_checkpoint() {
+    let mut history = History::default();
+    history.add_keys(0..60);
+    history.put(None, "key-3", None);
+    history.add_keys(60..90);
+    let [mut replica, mut peer] = compacted_pair(&history);
+    replica.compact();
+    let checkpoint = replica.log.cleaned_to();
+
+    // The peer supplies the value, and the tombstone stays as this replica's cleaner has left it.
+    peer.flip(60, 65);
+    replica.restart(|replica| replica.remove_segment(0));
+    replica.heal(&mut [&mut peer]);
+    assert!(replica.rows().iter().any(|(offset, _)| *offset == 3));
+    replica.log.flush(NOW).unwrap();
+    replica.log.set_cleaned_to(checkpoint);
+    replica.open_again(false, true);
+
+    replica.remove_tombstones(&mut history);
+    assert!(!replica.table().contains_key(&b"key-3"[..]));
+}
+
+#[test]
 fn copy_takes_no_value_whose_tombstone_its_source_has_missed_in_silence() {
     let mut history = History::default();
     history.add_keys(0..60);

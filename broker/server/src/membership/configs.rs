@@ -339,7 +339,7 @@ fn update_logs(broker: &Arc<Broker>, partitions: Vec<TopicPartition>) {
             let latest = broker.settings.clone();
             let topic = partition.topic.clone();
             let set = broker.replicas.shards().run_on(partition, move |hosted| {
-                hosted.set_config(latest.log_config(&topic));
+                hosted.set_config(latest.next_log_config(&topic, hosted.log.config()));
                 Ok(())
             });
             let _ = set.await;

@@ -9,6 +9,7 @@ use broker_common::config::{
     DiskLimit, KafkaConfig, REPLICATION_RATES, TopicConfig, TopicOverrides, unserved_topic_key,
 };
 use broker_common::ids::BrokerId;
+use broker_common::zk::settings::Unknown;
 use broker_common::zk::{ZkAccess, notifications};
 use broker_storage::log::LogConfig;
 use broker_storage::metadata::SharedMap;
@@ -17,7 +18,7 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use super::group_support::GroupSupport;
-use super::stored_settings::StoredSettings;
+use super::stored_settings::{StoredSettings, topic_entity};
 
 pub struct LiveSettings {
     pub(super) id: i32,
@@ -142,6 +143,18 @@ impl LiveSettings {
         let unserved_key = self.topic_overrides.load().get(topic).and_then(unserved_topic_key);
         let of_topic = LogConfig::from_topic(topic, &self.topic_config(topic), expiration_ms);
         LogConfig { unknown, unserved_key, ..of_topic }
+    }
+
+    /// Returns the settings for a log that runs with `former`. A deleted topic loses its settings before its logs stop, so those
+    /// keep theirs.
+    pub fn next_log_config(&self, topic: &str, former: &LogConfig) -> LogConfig {
+        let latest = self.log_config(topic);
+        match self.stored.why_unknown(&topic_entity(topic)) {
+            Some(Unknown::NoTopic) if latest.unknown.is_some() => {
+                LogConfig { unknown: latest.unknown, ..former.clone() }
+            }
+            _ => latest,
+        }
     }
 }
 

@@ -52,7 +52,7 @@ impl World {
         let deadline = self.now + LONGEST_WAIT;
         pause::set_simulated(true);
         while !holds(self) {
-            assert!(self.now < deadline, "waited in vain for {what}");
+            assert!(self.now < deadline, "timed out waiting for {what}");
             assert!(self.step(), "the run has ended before {what}: {:?}", self.run());
         }
     }

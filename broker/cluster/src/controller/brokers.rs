@@ -17,13 +17,18 @@ use super::machine::Controller;
 impl Controller {
     /// Compares the registrations with the known brokers. A broker with a new registration both leaves and joins.
     pub(super) fn on_brokers_changed(&mut self, now: Vec<LiveBroker>, out: &mut Vec<Effect>) {
-        let was_replaced = std::mem::take(&mut self.context.replaced);
+        let mut was_replaced = std::mem::take(&mut self.context.replaced);
         let now = self.context.set_registrations(now).into_iter();
         let now: BTreeMap<BrokerId, LiveBroker> = now.map(|broker| (broker.id, broker)).collect();
         let mut gone = Vec::new();
         let mut updated = Vec::new();
         for (id, old) in &self.context.brokers {
             match now.get(id) {
+                // The broker has registered again before the controller could read its mark.
+                Some(new) if new.follows_replacement_of(old) => {
+                    was_replaced.insert(*id);
+                    gone.push(*id);
+                }
                 // another registration: the broker was away in between
                 Some(new) if new.epoch != old.epoch => gone.push(*id),
                 Some(new)
@@ -113,7 +118,7 @@ impl Controller {
                 }
                 let is_awaited =
                     self.context.replaced.contains(id) && self.leader_of(&tp) == Some(*id);
-                if is_awaited && !self.is_writing(&tp) {
+                if is_awaited && !is_back && !self.is_writing(&tp) {
                     self.changes.record_awaited_leader(*id, &tp);
                 }
             }

@@ -189,6 +189,7 @@ mod tests {
         let broker = LiveBroker {
             id: BrokerId(1),
             epoch: BrokerEpoch(1),
+            session: 1,
             info: BrokerInfo {
                 end_points: vec![point],
                 jmx_port: -1,

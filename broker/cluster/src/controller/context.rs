@@ -19,7 +19,17 @@ pub struct LiveBroker {
     pub id: BrokerId,
     /// czxid of its registration
     pub epoch: BrokerEpoch,
+    /// the ZooKeeper session that owns its registration
+    pub session: i64,
     pub info: BrokerInfo,
+}
+
+impl LiveBroker {
+    /// Whether this registration shows that the `former` one was marked as replaced. A broker with a lease registers twice in
+    /// one session only after that mark, and each process has sessions of its own.
+    pub(super) fn follows_replacement_of(&self, former: &Self) -> bool {
+        self.epoch != former.epoch && self.session == former.session && former.info.lease.is_some()
+    }
 }
 
 /// Leadership as the state znode has it.

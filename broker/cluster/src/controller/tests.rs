@@ -37,7 +37,17 @@ fn broker(id: i32) -> LiveBroker {
         reports_logs: true,
         knows_eligible: true,
     };
-    LiveBroker { id: BrokerId(id), epoch: BrokerEpoch(100 + i64::from(id)), info }
+    LiveBroker {
+        id: BrokerId(id),
+        epoch: BrokerEpoch(100 + i64::from(id)),
+        session: id.into(),
+        info,
+    }
+}
+
+/// The registration of this broker's next process.
+fn restarted(id: i32) -> LiveBroker {
+    LiveBroker { epoch: BrokerEpoch(200), session: 200, ..broker(id) }
 }
 
 /// Registrations of these brokers, with the mark on the one that is replaced.
@@ -320,9 +330,7 @@ fn a_broker_that_returns_at_once_keeps_what_only_it_has() {
     let mut world = World::new(&[0, 1]);
     world.on(Event::Topic("t".into(), Some((topic(&[&[1]]), 0))));
     world.take();
-    let mut again = broker(1);
-    again.epoch = BrokerEpoch(200);
-    world.on(Event::Brokers(vec![broker(0), again]));
+    world.on(Event::Brokers(vec![broker(0), restarted(1)]));
     assert_eq!(world.leader("t", 0), Some((1, 0)));
     let effects = world.take();
     assert!(effects.contains(&Effect::RemoveBroker(BrokerId(1))));
@@ -410,9 +418,7 @@ fn a_log_directory_that_fails_costs_its_replicas_their_leadership() {
     world.on(Event::PreferredElection(vec![("t".into(), 0)]));
     assert_eq!(world.leader("t", 0), Some((0, 1)));
     // it comes back with a new disk
-    let mut again = broker(1);
-    again.epoch = BrokerEpoch(200);
-    world.on(Event::Brokers(vec![broker(0), again]));
+    world.on(Event::Brokers(vec![broker(0), restarted(1)]));
     assert_eq!(world.leader("t", 1), Some((1, 2)));
     assert_eq!(world.leader("t", 2), Some((1, 0)));
 }

@@ -48,7 +48,10 @@ pub(super) async fn read_brokers(client: &ZkClient) -> Result<Vec<LiveBroker>, E
     for (id, node) in ids.into_iter().zip(nodes) {
         let Some((data, stat)) = node else { continue };
         match BrokerInfo::decode(&data) {
-            Ok(info) => brokers.push(LiveBroker { id, epoch: BrokerEpoch(stat.czxid), info }),
+            Ok(info) => {
+                let epoch = BrokerEpoch(stat.czxid);
+                brokers.push(LiveBroker { id, epoch, session: stat.ephemeral_owner, info });
+            }
             Err(e) => error!("{}: {e}", paths::broker_id(id.get())),
         }
     }

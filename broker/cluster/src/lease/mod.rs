@@ -35,6 +35,8 @@
 //!   So a cut between brokers, a firewall or lost packets move no leadership.
 //! - The mark prevents renewals. When it has stood for a whole lease, the watcher changes it to `replaced`, if the znode's
 //!   version is the same. The controller acts on that mark alone. The watcher of a controller then takes `/controller`.
+//! - A replaced broker may register again before the controller has read the mark. Only the mark makes a broker register twice
+//!   in one session, so the controller takes such a registration for the mark. One of another session is a restart.
 //! - An ended process closes the watcher's connection in order, and its port then refuses. A firewall resets or drops instead. A
 //!   proxy that ends does the same as a process, but the broker behind it sees its own side close. Its leases then last 500 ms,
 //!   for the next 5 s. So the watcher waits 600 ms.

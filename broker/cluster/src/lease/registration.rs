@@ -57,7 +57,8 @@ pub async fn renew(client: &ZkClient, id: BrokerId, info: &BrokerInfo) -> Result
 }
 
 /// Exchanges a replaced registration for one with a new broker epoch. It is one step, so that our controller never sees the
-/// broker unregistered and elects uncleanly. Java's treats it as a restart.
+/// broker unregistered and elects uncleanly. Java's treats it as a restart. Ours concludes from the unchanged session
+/// that the broker was replaced, so call this function for no other reason.
 pub async fn register_again(
     client: &ZkClient,
     id: BrokerId,

@@ -32,7 +32,8 @@ pub async fn wait_for_controller_death<F: Future<Output = ()>>(
         }
     };
 
-    watch(LiveBroker { id: controller.id, epoch: controller.broker_epoch, info }).await;
+    let DeadController { session, id, broker_epoch: epoch } = controller;
+    watch(LiveBroker { id, epoch, session, info }).await;
     controller
 }
 

@@ -33,6 +33,7 @@ const REQUIRED_EVENTS: &[&str] = &[
     "late acknowledgement refused",
     "later segment outlasted an earlier one",
     "log compacted",
+    "lone leader registered again before its mark was read",
     "machine switched off",
     "member continued at another coordinator",
     "member died",

@@ -133,6 +133,14 @@ pub struct Planned {
 }
 
 impl World {
+    /// Ends all cuts, and pauses the controller for less than its lease.
+    pub(super) fn return_before_controller(&mut self) {
+        let pause = Fault { kind: Kind::PauseController, pick: 0, lasts: 400 * MS };
+        self.schedule(self.now, Event::Fault(pause));
+        self.cuts.heal();
+        self.schedule(self.now, Event::Unblock);
+    }
+
     pub(super) fn inject(&mut self, fault: Fault) {
         let Fault { kind, pick, lasts } = fault;
         let count = self.nodes.len() as u64;

@@ -339,6 +339,9 @@ impl World {
             return;
         }
         self.log(|| format!("registration of broker {id}: {:?}", change.op));
+        if self.plan.returns_at_mark && change.op == Op::Create {
+            self.observe_early_return(id, change.session);
+        }
         let node = &mut self.nodes[broker];
         node.registered_by = (change.op == Op::Create).then_some(change.session);
         let silent_for = self.now - node.heard_by_zookeeper_at;
@@ -364,6 +367,19 @@ impl World {
         let has_lapsed = |one: &mut Process| !one.leadership.lease.is_valid();
         if self.at(broker).is_some_and(has_lapsed) {
             self.see(&Seen::LeaseLapses { broker });
+        }
+    }
+
+    /// Counts a leader without a successor that registers again during the pause that began with its mark.
+    fn observe_early_return(&mut self, id: i32, session: i64) {
+        let former = self.nodes[id as usize - 1].former.as_ref();
+        let is_same_session = former.is_some_and(|former| former.id == session);
+        let is_unread = self.controller().is_some_and(|at| self.now < self.nodes[at].paused_until);
+        let leads_alone = self.facts.states.iter().any(|(partition, state)| {
+            state.leader == id && state.isr == [id] && self.replicas_of(partition) > 1
+        });
+        if is_same_session && is_unread && leads_alone {
+            self.coverage.happened("lone leader registered again before its mark was read");
         }
     }
 

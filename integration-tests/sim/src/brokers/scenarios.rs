@@ -226,6 +226,17 @@ pub const SCENARIOS: &[Scenario] = &[
         },
     },
     Scenario {
+        name: "a replaced leader registers again before the controller has read its mark",
+        issues: &["unread-mark"],
+        prepare: |plan, rng| {
+            (plan.replicas, plan.lease_ms, plan.returns_at_mark) = (2, 1000, true);
+            // The leader is alone in its ISR when it is cut off.
+            for (at, kind, node) in [(4 * SECOND, Kind::Kill, 1), (8 * SECOND, Kind::CutOff, 0)] {
+                plan.faults.push(Planned { at, fault: aimed(kind, node, 10 * SECOND, rng) });
+            }
+        },
+    },
+    Scenario {
         name: "a broker with default settings loses ZooKeeper",
         issues: &["short-session"],
         prepare: |plan, rng| {

@@ -147,6 +147,12 @@ fn replaced_lone_leader_loses_nothing_that_was_committed() {
 }
 
 #[test]
+fn lone_leader_keeps_leading_if_its_mark_was_not_read() {
+    let events = ["lone leader registered again before its mark was read"];
+    exercise("unread-mark", 4, &events, &["LastReplicaKeepsLeading"]);
+}
+
+#[test]
 fn slow_machines_delay_requests_and_refuse_none() {
     let events = ["message waited on a narrow link", "request waited for a lease"];
     exercise("slow-machines", 6, &events, &["LeaseOutlastsLoad", "AcknowledgedIsCommitted"]);
@@ -238,15 +244,6 @@ fn two_damages_of_one_epoch_are_an_expected_failure() {
     let failure = meet_limit(Plan::with_lost_epoch_start);
     assert_eq!(failure.property, sim::brokers::rot::RULE, "{failure}");
     assert!(failure.what.contains("serves other records of "), "{failure}");
-}
-
-/// A replaced broker registers again before the controller has read its mark, which looks like a restart. As with Apache's
-/// controller, its lone partitions lack a leader for one write. `new_registration_leads_to_no_unclean_election` shows the rest.
-#[test]
-fn unread_mark_of_a_replaced_broker_is_an_expected_failure() {
-    let failure = meet_limit(Plan::with_unread_mark);
-    assert_eq!(failure.property, "LastReplicaKeepsLeading", "{failure}");
-    assert!(failure.what.contains("loses its leader"), "{failure}");
 }
 
 /// After a power cut of all brokers, ZooKeeper is older, and the disk of the only replica in sync is not mounted. So nothing

@@ -37,8 +37,7 @@ fn each_cause_of_another_leader_has_its_sentence() {
     let mut world = World::new(&[0, 1]);
     world.create("t", &[&[1, 0]]);
     let moved = "Broker 0 took the leadership of t-0 from broker 1";
-    let restarted = LiveBroker { epoch: BrokerEpoch(500), ..broker(1) };
-    world.on(Event::Brokers(vec![broker(0), restarted]));
+    world.on(Event::Brokers(vec![broker(0), restarted(1)]));
     let why = "broker 1 restarted, or got a new ZooKeeper session";
     assert_recorded(&mut world, &format!("{moved}: {why}."));
     world.caught_up("t", 0);

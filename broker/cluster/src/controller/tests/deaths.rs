@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Broker 1 with a later registration, between brokers 0 and 2.
+/// Broker 1 with a later registration of the same session, between brokers 0 and 2.
 fn registered_again() -> Event {
     let again = LiveBroker { epoch: BrokerEpoch(200), ..broker(1) };
     Event::Brokers(vec![broker(0), again, broker(2)])
@@ -79,8 +79,53 @@ fn new_registration_leads_to_no_unclean_election() {
     let mut world = World::new(&[0, 1, 2]);
     world.create("unclean", &[&[1, 2]]);
     world.in_sync("unclean", 0, &[1]);
-    world.on(registered_again());
+    world.on(Event::Brokers(vec![broker(0), restarted(1), broker(2)]));
     assert_eq!(world.leader("unclean", 0), Some((1, 2)));
+}
+
+/// Returns the states that are written when broker 1 registers again in its session, ordered by partition.
+fn states_after_return(is_mark_read: bool) -> Vec<(TopicPartition, LeaderAndIsr)> {
+    let mut world = World::new(&[0, 1, 2]);
+    world.create("t", &[&[1, 2], &[2, 1], &[1]]);
+    world.create("unclean", &[&[1, 2]]);
+    world.in_sync("unclean", 0, &[1]);
+    world.take();
+
+    if is_mark_read {
+        world.on(Event::Brokers(registrations(&[0, 1, 2], Some(1))));
+    }
+    world.on(registered_again());
+
+    let states = world.take().into_iter().filter_map(|effect| match effect {
+        Effect::Write(Write::SetState(tp, state, _)) => Some((tp, state)),
+        _ => None,
+    });
+    let mut states: Vec<_> = states.collect();
+    states.sort_by_key(|(tp, _)| tp.clone());
+    states
+}
+
+#[test]
+fn new_registration_of_the_same_session_counts_as_a_mark() {
+    let states = states_after_return(false);
+    let leaders: Vec<i32> = states.iter().map(|(_, state)| state.leader.get()).collect();
+    assert_eq!(leaders, [2, 2, 1, 1]);
+    assert_eq!(states, states_after_return(true));
+}
+
+/// Apache's brokers have no lease, so nothing marks them.
+#[test]
+fn new_registration_without_a_lease_counts_as_a_restart() {
+    let mut world = World::new(&[0, 1, 2]);
+    let mut apaches = broker(1);
+    apaches.info.lease = None;
+    world.on(Event::Brokers(vec![broker(0), apaches.clone(), broker(2)]));
+    world.create("t", &[&[1, 2]]);
+    world.in_sync("t", 0, &[1]);
+
+    apaches.epoch = BrokerEpoch(200);
+    world.on(Event::Brokers(vec![broker(0), apaches, broker(2)]));
+    assert_eq!(world.leader("t", 0), Some((1, 2)));
 }
 
 #[test]
@@ -108,9 +153,7 @@ fn leader_that_restarts_at_once_loses_leadership() {
     let mut world = World::new(&[0, 1]);
     world.create("t", &[&[1, 0]]);
     world.take();
-    let mut again = broker(1);
-    again.epoch = BrokerEpoch(200);
-    world.on(Event::Brokers(vec![broker(0), again]));
+    world.on(Event::Brokers(vec![broker(0), restarted(1)]));
     assert_eq!(world.leader("t", 0), Some((0, 1)));
     assert_eq!(leaders_sent(&world.take(), 1), [0]);
 }

@@ -87,7 +87,7 @@ fn leader_of_another_version_is_sent_no_state_with_a_list() {
     world.on(Event::Brokers(registrations(&[3], Some(3))));
     world.take();
 
-    let mut other = LiveBroker { epoch: BrokerEpoch(200), ..broker(3) };
+    let mut other = restarted(3);
     other.info.knows_eligible = false;
     world.on(Event::Brokers(vec![other]));
     assert_eq!(sent_flags(&mut world), [false]);

@@ -327,12 +327,18 @@ impl Log {
         }
 
         // The source may have compacted these offsets less than this replica had, or more.
-        let cleaned_to = self.state.cleaned_to;
-        self.state.cleaned_to = cleaned_to.map(|to| to.min(offsets.start));
-
-        // After a crash, this mark also shows that the cleaner's checkpoint is from before the copy. The swap syncs it.
-        self.state.purged.raise(offsets.end.max(cleaned_to.unwrap_or(0)), &self.state.dir);
+        self.state.cleaned_to = self.state.cleaned_to.map(|to| to.min(offsets.start));
+        self.state.purged.raise(offsets.end, &self.state.dir);
         Ok(())
+    }
+
+    /// Raises the end of the purged deletions to the cleaner's offset, so that a start after a crash distrusts the cleaner's
+    /// checkpoint. The swap syncs that mark.
+    ///
+    /// Only a combination of two replicas needs this, because it can put a value before a tombstone that a compaction has passed.
+    /// A follower that returns below the mark compares its whole log.
+    pub(in crate::log) fn prepare_for_combination(&mut self) {
+        self.state.purged.raise(self.state.cleaned_to.unwrap_or(0), &self.state.dir);
     }
 
     /// Voids the compaction or the move that has read records which a copy has now replaced.

@@ -56,10 +56,9 @@ impl LogState {
         self.cleaned_to = offset.filter(|to| *to <= self.log_end);
     }
 
-    /// Lets the next compaction begin at the log's start, if the cleaner's checkpoint may be older than a copy of the log.
-    ///
-    /// A copy can bring back a value whose tombstone a compaction has passed. It raises the end of the purged deletions to the
-    /// checkpoint at least, whereas a compaction leaves that end below its own offset.
+    /// Lets the next compaction begin at the log's start, if the cleaner's checkpoint may be older than a combination with
+    /// another replica. That raises the end of the purged deletions to the checkpoint at least, whereas a compaction leaves this
+    /// end below its own offset.
     pub(super) fn forget_outdated_cleaned_to(&mut self) {
         let is_outdated = self.cleaned_to.is_some_and(|to| to <= self.purged.end());
         if is_outdated && self.config.compact {

@@ -366,6 +366,9 @@ fn copy_brings_back_no_key_if_a_crash_restores_the_cleaners_checkpoint() {
     replica.heal(&mut [&mut peer]);
     replica.log.set_cleaned_to(checkpoint);
 
+    // A follower that returns below this end compares its whole log.
+    assert!(Some(replica.log.state().purged.end()) < checkpoint);
+
     replica.remove_tombstones(&mut history);
     assert!(!replica.table().contains_key(&b"key-3"[..]));
 }

@@ -126,6 +126,9 @@ fn install(log: &mut Log, new_log: NewLog, now_ms: i64) -> Result<RepairOutcome,
     let is_last = rest.places.is_empty();
     let unchecked = (needs_check || !is_last)
         .then(|| offsets.start..plan.places[rest.places.end].offsets.start);
+    if !source.verdict.is_peer_whole() {
+        log.prepare_for_combination();
+    }
     log.prepare_for_copy(&offsets, source.verdict.has_transactions, unchecked.as_ref())?;
     if let Some(unchecked) = &unchecked {
         rest.missed = Some(span_of(rest.missed, unchecked));

@@ -31,9 +31,14 @@ fn writes_are_read(ensemble: &Ensemble, round: &str) -> Result<(), Gone> {
         let path = format!("/{round}{writer}");
         let err = clients[writer].create(&path, 0)?;
         assert!(err == 0 || err == ErrorCode::NodeExists as i32, "{err}");
-        for client in &mut clients {
+        for (id, client) in ensemble.running().into_iter().zip(&mut clients) {
+            // Apache's leader answers a sync like a read, before it has applied all commits. A write waits for them.
+            if ensemble.kind(id) != Some(OURS) {
+                assert_eq!(client.create(&path, 0)?, ErrorCode::NodeExists as i32, "{path}");
+            }
+
             let read = client.synced(&path)?;
-            assert_eq!(read.as_deref(), Some(&b"x"[..]), "{path}");
+            assert_eq!(read.as_deref(), Some(&b"x"[..]), "{path} on member {id}");
         }
     }
     Ok(())

@@ -351,14 +351,21 @@ fn offsets_that_no_compacted_replica_has_stay_missing_until_their_loss_is_accept
     assert_eq!(replica.table(), expected);
 }
 
-#[test]
-fn copy_brings_back_no_key_if_a_crash_restores_the_cleaners_checkpoint() {
+/// Returns two replicas with a tombstone of `key-3` at offset 60. Only the first has compacted its value away.
+fn pair_with_deleted_key() -> (History, [Replica; 2]) {
     let mut history = History::default();
     history.add_keys(0..60);
     history.put(None, "key-3", None);
     history.add_keys(60..90);
-    let [mut replica, mut peer] = compacted_pair(&history);
-    replica.compact();
+
+    let mut replicas = compacted_pair(&history);
+    replicas[0].compact();
+    (history, replicas)
+}
+
+#[test]
+fn copy_brings_back_no_key_if_a_crash_restores_the_cleaners_checkpoint() {
+    let (mut history, [mut replica, mut peer]) = pair_with_deleted_key();
     let checkpoint = replica.log.cleaned_to();
 
     replica.flip(20, 100);
@@ -375,12 +382,7 @@ fn copy_brings_back_no_key_if_a_crash_restores_the_cleaners_checkpoint() {
 
 #[test]
 fn combination_brings_back_no_key_if_a_crash_restores_the_cleaners_checkpoint() {
-    let mut history = History::default();
-    history.add_keys(0..60);
-    history.put(None, "key-3", None);
-    history.add_keys(60..90);
-    let [mut replica, mut peer] = compacted_pair(&history);
-    replica.compact();
+    let (mut history, [mut replica, mut peer]) = pair_with_deleted_key();
     let checkpoint = replica.log.cleaned_to();
 
     // The peer supplies the value, and the tombstone stays as this replica's cleaner has left it.

@@ -79,6 +79,8 @@ pub struct Plan {
     pub adds_key_after_power_cut: bool,
     /// A broker that is marked as replaced gets its network back before the controller reads that mark.
     pub returns_at_mark: bool,
+    /// A flipped bit may give a batch the leader epoch of its neighbour, which no broker can notice.
+    pub forges_epochs: bool,
     pub limits: Limits,
     /// `zookeeper.session.timeout.ms`; `None`: the default
     pub session_ms: Option<u64>,
@@ -146,6 +148,7 @@ impl Plan {
             flushes: rng.chance(20),
             adds_key_after_power_cut: false,
             returns_at_mark: false,
+            forges_epochs: false,
             limits: Limits::ordinary(&mut rng),
             // a run is shorter with a short session
             session_ms: Some(6000),

@@ -30,6 +30,9 @@ pub const RULE: &str = "DamageIsKnownAndHeals";
 /// The bytes of a batch's header, with each of its fields.
 const HEADER_BYTES: usize = 61;
 
+/// The place of the leader epoch in that header.
+const EPOCH_BYTES: Range<usize> = 12..16;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RotKind {
     FlippedField,
@@ -125,11 +128,24 @@ pub(super) fn segments_in(folder: &Path) -> Vec<(i64, PathBuf)> {
     segments
 }
 
+/// Returns whether flipping a bit of this byte in a batch's header gives that batch the leader epoch of a neighbour.
+fn forges_epoch(bytes: &[u8], number: usize, byte: usize, bit: usize) -> bool {
+    if !EPOCH_BYTES.contains(&byte) {
+        return false;
+    }
+
+    let batches = Batches::new(bytes).map_while(Result::ok);
+    let epochs: Vec<i32> = batches.map(|batch| batch.header.leader_epoch).collect();
+    let flipped = epochs[number] ^ (1 << (8 * (EPOCH_BYTES.end - 1 - byte) + bit));
+    epochs[..number].last() == Some(&flipped) || epochs.get(number + 1) == Some(&flipped)
+}
+
 fn damage(
     path: &Path,
     bytes: &[u8],
     kind: RotKind,
     is_compacted: bool,
+    forges_epochs: bool,
     rng: &mut Rng,
 ) -> std::io::Result<()> {
     let sizes: Vec<usize> =
@@ -146,9 +162,11 @@ fn damage(
         file.set_modified(modified)
     };
     let flip = |position: usize, bit: usize| {
-        // No reader can notice an offset that moves within a gap of a compacted log. The promises name this limit.
+        // No reader can notice an offset that moves within a gap of a compacted log, or an epoch that a neighbour confirms.
+        // The promises name both limits.
         let is_small_move = is_compacted && (6..8).contains(&(position - start));
-        let position = if is_small_move { start } else { position };
+        let is_forgery = !forges_epochs && forges_epoch(bytes, number, position - start, bit);
+        let position = if is_small_move || is_forgery { start } else { position };
         overwrite(&[bytes[position] ^ (1 << bit)], position)
     };
     match kind {
@@ -214,7 +232,9 @@ impl World {
         let Ok(batches) = fs::read(&path) else {
             return;
         };
-        if batches.is_empty() || damage(&path, &batches, rot.kind, is_compacted, &mut rng).is_err()
+        let forges_epochs = self.plan.forges_epochs;
+        if batches.is_empty()
+            || damage(&path, &batches, rot.kind, is_compacted, forges_epochs, &mut rng).is_err()
         {
             return;
         }

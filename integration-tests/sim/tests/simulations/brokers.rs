@@ -221,7 +221,8 @@ fn seeds_that_have_failed_once_pass() {
 /// Runs a seed that meets one of the limits of repairs in docs/reference/promises.md. If it passes, either that limit is gone,
 /// or the seed no longer has this damage.
 fn expect_other_records(seed: u64, partition: &str) {
-    let failure = World::new(Plan::random(seed)).run().expect_err("a known limit");
+    let plan = Plan { forges_epochs: true, ..Plan::random(seed) };
+    let failure = World::new(plan).run().expect_err("a known limit");
     assert_eq!(failure.property, sim::brokers::rot::RULE, "{failure}");
     assert!(failure.what.contains(&format!("serves other records of {partition} ")), "{failure}");
 }
@@ -229,7 +230,10 @@ fn expect_other_records(seed: u64, partition: &str) {
 /// A flipped bit turns a batch's leader epoch into that of its neighbour. No checksum covers that field.
 #[test]
 fn flipped_leader_epoch_is_an_expected_failure() {
-    expect_other_records(1_798_850_591_748, "__consumer_offsets-0");
+    for seed in [1_798_850_591_748, 1_799_153_212_862] {
+        expect_other_records(seed, "__consumer_offsets-0");
+        run(Plan::random(seed));
+    }
 }
 
 /// Returns the first failure of a plan that aims at a known limit.

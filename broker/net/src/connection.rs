@@ -2,7 +2,6 @@
 //! the same order. Only requests that keep their order by themselves are in progress together. One task; a request whose
 //! answer is ready at once costs no hop. Mirrors kafka.network.Processor for one channel.
 
-mod claims;
 mod direct_send;
 mod in_progress;
 mod produce_window;
@@ -21,6 +20,7 @@ use broker_service::handlers::Peer;
 use broker_service::handlers::{Answer, Handled, dispatch, may_overlap};
 use broker_service::service::Broker;
 use broker_storage::metrics::{Account, RequestTimer, UnsentAnswers};
+use broker_storage::partition::claims::Claims;
 use proto::kafka::{ApiKey, FrameOut};
 use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
@@ -37,7 +37,6 @@ use super::outbox::Outbox;
 use super::page_cache::Readers;
 use super::session::Session;
 use super::signals::Signals;
-use claims::Claims;
 use direct_send::Loan;
 use in_progress::{InProgress, LazyClock, Work};
 use produce_window::{ProduceWindow, Span};

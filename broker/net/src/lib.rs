@@ -14,7 +14,7 @@
 //!
 //! | what rests on it | here | test |
 //! | --- | --- | --- |
-//! | A log has one unanswered batch of an idempotent producer. A new leader remembers five batches, and one after a restart. | Such a batch claims its partition until its answer has left (`connection/claims.rs`). Partitions with one replica are exempt. | `former_leader_leaves_one_unanswered_batch_of_a_producer`, `committed_batch_whose_answer_waits_for_another_partition_holds_the_next_one_back` |
+//! | A log has one unanswered batch of an idempotent producer. A new leader remembers five batches, and one after a restart. | Such a batch claims its partition until its answer has left (`partition/claims.rs`). Partitions with one replica are exempt. | `former_leader_leaves_one_unanswered_batch_of_a_producer`, `committed_batch_whose_answer_waits_for_another_partition_holds_the_next_one_back` |
 //! | A retry is among the remembered batches. | The leader searches its log. That covers a restart of the only replica. | `retry_of_a_forgotten_batch_is_acknowledged_only_once_it_is_committed` |
 //! | Records keep their order. | An append enters its shard's queue before the next request begins. | `pipelined_requests_keep_their_order`, `a_producer_keeps_its_order_through_a_full_queue` |
 //! | A request sees the effect of the previous one. | Only an append overlaps an append, and nothing overlaps a commit or the end of a transaction. | `offset_fetch_sees_the_commit_sent_before_it` |

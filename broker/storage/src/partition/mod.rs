@@ -1,6 +1,7 @@
 //! State machines of one replica, as leader and as follower. They work on offsets alone. Pure: no
 //! clock, no disk, no network. Mirrors the decisions of kafka.cluster.Partition.
 
+pub mod claims;
 pub mod follower;
 pub mod isr;
 pub mod leader;

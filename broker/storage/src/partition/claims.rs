@@ -6,14 +6,14 @@ use broker_common::names::TopicPartition;
 use hashbrown::HashMap;
 
 #[derive(Debug, Default)]
-pub(super) struct Claims {
+pub struct Claims {
     /// The number of the last request that has claimed each partition.
     last: HashMap<TopicPartition, u64>,
 }
 
 impl Claims {
     /// Gives the partitions to the next request, unless one of the `unanswered` requests has any of them.
-    pub(super) fn try_claim(
+    pub fn try_claim(
         &mut self,
         partitions: &[TopicPartition],
         unanswered: std::ops::Range<u64>,

@@ -41,6 +41,7 @@ use super::groups;
 use super::local_logs::SimLogs;
 use super::member::Member;
 use super::net::{Party, Purpose};
+use super::pipelines::Pipeline;
 use super::plan::{MS, SECOND};
 use super::repairs::{Repairer, Workshop};
 use super::replication::{Following, IsrSender, Parked};
@@ -102,6 +103,8 @@ pub(super) struct Process {
     pub(super) groups: Coordinator<GroupCoordinator>,
     pub(super) transactions: Coordinator<TransactionCoordinator>,
     pub(super) producer_connections: ProducerConnections,
+    /// The connections on which idempotent producers wait for answers.
+    pub(super) pipelines: BTreeMap<u64, Pipeline>,
     pub(super) shares: Shares,
     pub(super) errands: BTreeMap<i32, Errands>,
     /// controller in this epoch
@@ -273,6 +276,7 @@ impl World {
             groups: Coordinator::new(groups::machine(limits, self.now, id, life)),
             transactions: Coordinator::new(transactions::machine(limits, self.now)),
             producer_connections: ProducerConnections::default(),
+            pipelines: BTreeMap::new(),
             shares: Shares::new(),
             errands: BTreeMap::new(),
             rules: None,
@@ -407,6 +411,7 @@ impl World {
             process.set_clock(now_ms);
             let mut is_busy = self.run_task(node);
             is_busy |= self.appends_are_done(node);
+            is_busy |= self.begin_produces(node);
             is_busy |= self.coordinate(node);
             is_busy |= self.run_shares(node);
             self.observe(node);
@@ -619,7 +624,7 @@ impl World {
                     if let Ok(offset) = result {
                         self.observe_append(node, conn, offset);
                     }
-                    self.answer(conn, number, Answer::Produced(result));
+                    self.answer_in_turn(node, (conn, number), Answer::Produced(result));
                 }
                 Appender::Coordinator(which, id) => {
                     self.coordinator_appended(node, which, id, result);

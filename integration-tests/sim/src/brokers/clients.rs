@@ -1,4 +1,4 @@
-//! Clients of simulated brokers: producers with and without acks=all, consumers, and members of a group that commit offsets.
+//! Clients of simulated brokers: their connections, the consumers, and the members of a group that commit offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,16 +10,16 @@ use broker_common::names::TopicPartition;
 use broker_storage::log::Isolation;
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
-use proto::records::{BatchBuilder, BatchOptions, Batches};
+use proto::records::Batches;
 
 use super::asks::{Answer, Ask, Records};
-use super::compaction::Keys;
 use super::disk::entries;
 use super::facts::{Entry, Seen};
 use super::groups::OFFSETS;
 use super::model::Request;
 use super::net::{ConnectOutcome, Party};
 use super::plan::{MS, Plan, SECOND, TOPIC};
+use super::producers::Producer;
 use super::subscribers::Subscriber;
 use super::transactional::{Transactional, committed};
 use super::workers::Worker;
@@ -29,23 +29,9 @@ const GROUP: &str = "g";
 /// Before something is tried again.
 pub(super) const BACKOFF: u64 = 100 * MS;
 
-/// The next request of a producer, and all that it needs to be repeated.
-#[derive(Debug, Clone)]
-pub(super) struct Batch {
-    records: Bytes,
-    values: Vec<u64>,
-    /// the batch that was sent behind this one
-    next: Option<Box<Batch>>,
-}
-
 #[derive(Debug)]
 pub(super) enum Role {
-    Producer {
-        needs_all: bool,
-        id: i64,
-        sequence: i32,
-        batch: Option<Batch>,
-    },
+    Producer(Producer),
     Consumer {
         offset: i64,
         /// what it has read there last
@@ -89,7 +75,8 @@ pub(super) struct Client {
     conn: Option<u64>,
     to: usize,
     is_connected: bool,
-    is_waiting: bool,
+    /// The client sends nothing before the next answer. A producer's batches do not set this.
+    pub(super) is_waiting: bool,
     /// only the newest of its planned turns counts
     turn: u64,
     pub(super) progress_at: u64,
@@ -117,13 +104,8 @@ impl Client {
     pub(super) fn all(plan: &Plan) -> Vec<Self> {
         let data = |n: usize| TopicPartition::new(plan.topic, n as i32 % plan.partitions);
         let producer = |n: usize| {
-            let role = Role::Producer {
-                needs_all: n % 3 != 2,
-                id: 1000 + n as i64,
-                sequence: 0,
-                batch: None,
-            };
-            Self::new(role, data(n))
+            let producer = Producer::new(1000 + n as i64, n % 3 != 2, plan.max_in_flight);
+            Self::new(Role::Producer(producer), data(n))
         };
         let consumer = |isolation| {
             move |n: usize| {
@@ -175,14 +157,21 @@ impl Client {
     }
 
     pub(super) fn is_producer(&self) -> bool {
-        matches!(self.role, Role::Producer { .. })
+        matches!(self.role, Role::Producer(_))
     }
 
     /// The records that a producer with acks=1 has sent.
     pub(super) fn sent_with_acks_one(&self) -> &[u64] {
         match &self.role {
-            Role::Producer { needs_all: false, batch: Some(batch), .. } => &batch.values,
+            Role::Producer(producer) => producer.sent_with_acks_one(),
             _ => &[],
+        }
+    }
+
+    pub(super) fn requests_in_flight(&self) -> usize {
+        match &self.role {
+            Role::Producer(producer) => producer.requests_in_flight(),
+            _ => usize::from(self.is_waiting),
         }
     }
 
@@ -207,7 +196,7 @@ impl Client {
     /// Whether this is the leader epoch of its partition, as far as it knows. The producer with acks=1 believes any broker,
     /// as clients before Kafka 2.1 do.
     fn learns(&mut self, epoch: i32) -> bool {
-        if let Role::Producer { needs_all: false, .. } = self.role {
+        if matches!(&self.role, Role::Producer(producer) if !producer.needs_all) {
             return true;
         }
         let known = self.epochs.entry(self.partition.clone()).or_insert(epoch);
@@ -231,7 +220,9 @@ impl World {
     }
 
     pub(super) fn act(&mut self, at: usize, turn: u64) {
-        if self.clients[at].turn == turn && !self.clients[at].is_waiting {
+        let client = &self.clients[at];
+        let is_blocked = matches!(&client.role, Role::Producer(producer) if !producer.may_send());
+        if client.turn == turn && !client.is_waiting && !is_blocked {
             self.request(at);
         }
     }
@@ -264,42 +255,14 @@ impl World {
         self.send_request(at, conn, ask);
     }
 
-    /// Returns a request with the second batch of an idempotent producer that is sending its first one.
-    pub(super) fn second_batch(&mut self, at: usize) -> Option<Ask> {
-        let client = &mut self.clients[at];
-        let Role::Producer { needs_all: true, id, sequence: 0, batch: Some(first) } =
-            &mut client.role
-        else {
-            return None;
-        };
-
-        let sequence = first.values.len() as i32;
-        let build_second = || Box::new(build(at, Some(*id), sequence, 1, self.now + 1, None));
-        let records = first.next.get_or_insert_with(build_second).records.clone();
-        let partition = client.partition.clone();
-        Some(Ask::Produce { partition, records, needs_all: true, transactional_id: None })
-    }
-
     fn wanted(&mut self, at: usize, leader_epoch: i32) -> Ask {
-        let (now, count) = (self.now, 1 + self.rng.below(3));
+        let count = 1 + self.rng.below(3);
         let (done, next) = (self.facts.offset.0, self.facts.offset.1 + 1);
         let keys = self.keys();
         let client = &mut self.clients[at];
         let partition = client.partition.clone();
         match &mut client.role {
-            Role::Producer { needs_all, id, sequence, batch } => {
-                let needs_all = *needs_all;
-                let batch = batch.get_or_insert_with(|| {
-                    let id = needs_all.then_some(*id);
-                    build(at, id, *sequence, count, now, keys)
-                });
-                Ask::Produce {
-                    partition,
-                    records: batch.records.clone(),
-                    needs_all,
-                    transactional_id: None,
-                }
-            }
+            Role::Producer(_) => self.producers_request(at, count, keys),
             Role::Transactional(producer) => producer.ask(),
             Role::Subscriber(_) => self.subscribers_request(at, self.clients[at].to),
             Role::Worker(_) => self.workers_request(at),
@@ -351,9 +314,6 @@ impl World {
     pub(super) fn restart_session(&mut self, at: usize) {
         let client = &mut self.clients[at];
         (client.leader, client.is_connected, client.is_waiting) = (None, false, false);
-        if let Role::Producer { needs_all: false, batch, .. } = &mut client.role {
-            *batch = None; // it may or may not have been appended
-        }
         // The member asks the current coordinator what it knows. Only after it has let the member in: one that is cut off
         // cannot.
         if let Role::Member { step, .. } = &mut client.role {
@@ -362,6 +322,7 @@ impl World {
             }
         }
         match &mut client.role {
+            Role::Producer(producer) => producer.on_disconnected(),
             Role::Subscriber(member) => member.on_disconnected(),
             Role::Worker(worker) => worker.reset(),
             _ => {}
@@ -429,47 +390,6 @@ impl World {
             Answer::Offset(Err(error)) => self.goes_on(at, error, Step::Ask),
             _ => self.restart_session(at),
         }
-    }
-
-    fn produced(&mut self, at: usize, result: Result<i64, ErrorCode>) {
-        let (now, pause) = (self.now, self.plan.pause);
-        let client = &mut self.clients[at];
-        let partition = client.partition.clone();
-        let Role::Producer { needs_all, id, sequence, batch } = &mut client.role else {
-            return;
-        };
-        let offset = match result {
-            Ok(offset) => offset,
-            Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::UNKNOWN_PRODUCER_ID) => {
-                // the client continues as a new producer
-                (*id, *sequence, *batch) = (*id + 1000, 0, None);
-                let partition = &partition;
-                self.see(&Seen::OutOfOrder { partition });
-                return self.plan_turn(at, BACKOFF);
-            }
-            Err(ErrorCode::NOT_ENOUGH_REPLICAS | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND) => {
-                return self.plan_turn(at, BACKOFF);
-            }
-            Err(_) => return self.restart_session(at),
-        };
-        client.progress_at = now;
-        let needs_all = *needs_all;
-        let Some(done) = batch.take() else { return };
-        *sequence += done.values.len() as i32;
-        *batch = done.next.map(|next| *next);
-        // A log knows nothing about the order of a new producer.
-        if self.plan.late_percent > 0 && batch.is_none() && self.rng.chance(20) {
-            (*id, *sequence) = (*id + 1000, 0);
-        }
-        if needs_all {
-            for (offset, value) in (offset..).zip(done.values) {
-                self.see(&Seen::Acknowledged { partition: &partition, offset, value });
-            }
-        } else if self.rng.chance(15) {
-            // its metadata has expired, and the next may come from a broker that was replaced
-            return self.restart_session(at);
-        }
-        self.plan_turn(at, pause);
     }
 
     fn has_read(&mut self, at: usize, result: Result<Records, ErrorCode>) {
@@ -573,37 +493,6 @@ impl World {
             _ => self.restart_session(at),
         }
     }
-}
-
-fn build(
-    at: usize,
-    producer: Option<i64>,
-    sequence: i32,
-    count: usize,
-    now: u64,
-    mut keys: Option<Keys>,
-) -> Batch {
-    let options = match producer {
-        Some(producer_id) => BatchOptions {
-            producer_id,
-            producer_epoch: 0,
-            base_sequence: sequence,
-            ..BatchOptions::default()
-        },
-        None => BatchOptions::default(),
-    };
-    let mut builder = BatchBuilder::new(options);
-    let timestamp = super::zookeeper::MORNING_MS + (now / MS) as i64;
-    let values = (0..count as u64).map(|n| {
-        let value = (now << 8 | n).to_be_bytes();
-        let (key, is_deleted) = keys.as_mut().map_or((vec![at as u8], false), Keys::draw);
-        // A tombstone with acks=1 would excuse the loss of its key for ever.
-        let value = if is_deleted && producer.is_some() { None } else { Some(&value[..]) };
-        builder.append(timestamp, Some(&key), value, std::iter::empty());
-        Entry::hash(Some(&key), value)
-    });
-    let values = values.collect();
-    Batch { next: None, values, records: builder.build().unwrap_or_default().into() }
 }
 
 fn join(member_id: &str) -> JoinRequest {

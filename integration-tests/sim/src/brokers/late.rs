@@ -41,11 +41,6 @@ impl World {
             return;
         }
 
-        // The client waits only for the first answer, and later repeats the second batch.
-        let second = self.second_batch(client);
-        if let Some(second) = &second {
-            self.record_request(client, second);
-        }
         self.record_request(client, &ask);
 
         let is_late = self.rng.chance(self.plan.late_percent);
@@ -54,14 +49,14 @@ impl World {
             let until = self.now + BACKOFF + self.rng.next_u64() % longest;
             self.stall(conn, until);
         }
-        self.ask(conn, ask);
-
-        if let Some(second) = second {
+        // A request behind another one may also be held back while its client stays.
+        if self.clients[client].requests_in_flight() > 1 && self.rng.chance(self.plan.late_percent)
+        {
             let until = self.now + self.rng.next_u64() % (2 * BACKOFF);
             self.stall(conn, until);
-            self.send(conn, true, Message::Ask(0, Box::new(second)));
-            self.coverage.happened("new producer had two batches in flight");
         }
+        self.ask(conn, ask);
+
         if is_late {
             self.coverage.happened("request arrived after its client had reconnected");
             self.restart_session(client);

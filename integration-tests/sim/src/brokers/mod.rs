@@ -26,7 +26,8 @@
 //! | `model`, `views` | what a consumer may see; the comparison of each replica with that |
 //! | `accident_plan`, `accidents`, `restores`, `remedies` | wrong disks, ZooKeepers, clocks and settings; the operator's answer |
 //! | `copies`, `accident_facts` | the committed records that are left on the disks |
-//! | `clients`, `transactional`, `operator` | producers, consumers, members of groups; producers of transactions; topics |
+//! | `clients`, `operator` | consumers and members of groups; topics |
+//! | `producers`, `transactional`, `pipelines` | producers without and with transactions; a broker's end of the former's connections |
 //! | `subscribers`, `workers` | members of a consumer group and of a share group; the fetches of the latter |
 //! | `facts`, `group_facts`, `leaders`, `invariants` | what was seen, and what must never be |
 //! | `scenarios`, `known_limits` | the situations of known bugs; plans that are expected to fail |
@@ -45,7 +46,7 @@
 //! | `compaction`, `rotting-tables` | Each broker compacts at its own times, also the coordinators' topics. Two of three replicas may have damaged segments |
 //! | `long-absence` | A machine is away for 3 to 12 such days |
 //! | `wrong-hints`, `wrong-aborts` | Indexes, producer snapshots and the file of leader epochs are changed, cut, lost or unreadable, on any replica. Checkpoints and attributes are lost |
-//! | `KAFKA-17754` | Requests arrive after their producer has continued on a new connection. New producers have two batches in flight |
+//! | `KAFKA-17754` | Requests arrive after their producer has continued on a new connection. Producers often change their ids |
 //! | `cluster-stop` | All brokers stop cleanly in any order, and one may not return. `MajorityServes` requires that the others serve within 20 s |
 
 pub mod absences;
@@ -81,7 +82,9 @@ mod observe;
 mod operator;
 mod ordinary;
 mod packets;
+mod pipelines;
 pub mod plan;
+mod producers;
 mod remedies;
 pub mod repairs;
 mod replication;

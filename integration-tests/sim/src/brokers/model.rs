@@ -1,6 +1,7 @@
 //! The model of what a consumer may see. It knows only what clients have sent and which answers they got, and nothing about logs.
 //!
 //! - Each visible record was sent, appears once, and is at the offset of its acknowledgement.
+//! - The records of an idempotent producer without transactions are in the order in which it has sent them first.
 //! - No record of a transaction is visible unless its producer has asked for the commit.
 //! - Each acknowledged record is visible. In a compacted topic, that holds for the last one of each key, and a deleted key has no value.
 //! - Each group has its last acknowledged offset, or a later one that it has sent.
@@ -10,7 +11,7 @@ use std::fmt;
 use std::ops::Range;
 
 use broker_common::names::TopicPartition;
-use proto::records::Batch;
+use proto::records::{Batch, Batches};
 
 /// A record as clients see it. No two records that clients send to a partition are equal.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,6 +58,19 @@ pub(super) enum Request {
     CommitOffsets { group: String, offsets: Vec<(TopicPartition, i64)> },
 }
 
+impl Request {
+    pub(super) fn produce(
+        partition: &TopicPartition,
+        bytes: &[u8],
+        transaction: Option<u64>,
+    ) -> Self {
+        let batches = Batches::new(bytes).map_while(Result::ok);
+        let records = batches.flat_map(|batch| Record::all_in(&batch));
+        let records = records.map(|(_, record)| record).collect();
+        Self::Produce { partition: partition.clone(), records, transaction }
+    }
+}
+
 /// The records that a consumer of committed records gets from one replica.
 #[derive(Debug)]
 pub(super) struct View {
@@ -75,6 +89,8 @@ enum Visibility {
 
 #[derive(Debug)]
 struct Write {
+    /// The number of records that were sent to the partition before this one.
+    place: usize,
     transaction: Option<u64>,
     /// The offset in an acknowledgement of all replicas in sync.
     offset: Option<i64>,
@@ -102,7 +118,8 @@ impl Model {
             Request::Produce { partition, records, transaction } => {
                 let writes = self.writes.entry(partition.clone()).or_default();
                 for record in records {
-                    let write = Write { transaction: *transaction, offset: None };
+                    let write =
+                        Write { place: writes.len(), transaction: *transaction, offset: None };
                     writes.entry(record.clone()).or_insert(write);
                 }
             }
@@ -125,7 +142,8 @@ impl Model {
                 let writes = self.writes.entry(partition).or_default();
                 for (index, record) in (0..).zip(records) {
                     let offset = first_offset.map(|first| first + index);
-                    writes.insert(record, Write { transaction, offset });
+                    let write = Write { place: writes.len(), transaction, offset };
+                    writes.entry(record).or_insert(write).offset = offset;
                 }
             }
             Request::CommitTransaction(number) => {
@@ -161,6 +179,7 @@ impl Model {
         let no_writes = BTreeMap::new();
         let writes = self.writes.get(partition).unwrap_or(&no_writes);
         self.check_visible(writes, view)?;
+        check_order(writes, view)?;
 
         let mut required = writes.iter().filter_map(|(record, write)| {
             let offset = write.offset.filter(|offset| view.offsets.contains(offset))?;
@@ -234,6 +253,21 @@ impl Model {
     }
 }
 
+/// Finds a record of an idempotent producer that is doubled or out of order, even if it has no acknowledgement.
+fn check_order(writes: &BTreeMap<Record, Write>, view: &View) -> Result<(), String> {
+    let mut last_places = BTreeMap::new();
+    for (offset, record) in view.records.iter().filter(|(_, record)| record.producer >= 0) {
+        let Some(write) = writes.get(record).filter(|write| write.transaction.is_none()) else {
+            continue;
+        };
+        if last_places.insert(record.producer, write.place) >= Some(write.place) {
+            let producer = record.producer;
+            return Err(format!("offset {offset} is out of the order of producer {producer}"));
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -285,6 +319,24 @@ mod tests {
         for visible in [&[0, 3][..], &[2], &[], &[3, 5]] {
             assert!(!accepts(visible, true), "{visible:?}");
         }
+    }
+
+    #[test]
+    fn records_without_an_acknowledgement_appear_once_and_in_order() {
+        let partition = TopicPartition::new("t", 0);
+        let mut model = Model::default();
+        let records = (0..3).map(record).collect();
+        model.on_sent(&Request::Produce {
+            partition: partition.clone(),
+            records,
+            transaction: None,
+        });
+
+        let verdicts = [[0, 1, 2], [0, 2, 1], [0, 1, 1]].map(|order| {
+            let records = (0..).zip(order.map(record)).collect();
+            model.check(&partition, &View { offsets: 0..3, records, is_compacted: false }).is_ok()
+        });
+        assert_eq!(verdicts, [true, false, false]);
     }
 
     #[test]

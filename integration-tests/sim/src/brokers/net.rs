@@ -268,7 +268,7 @@ impl World {
         if to_server {
             match message {
                 Message::Ask(number, ask) if self.process(server, life).is_some() => {
-                    self.serve(server, (conn, number), *ask);
+                    self.receive(server, (conn, number), *ask);
                     self.settle(server);
                 }
                 Message::Bytes(frames) => {

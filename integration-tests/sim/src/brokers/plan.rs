@@ -33,7 +33,13 @@ const ACCIDENT_PERCENT: usize = 25;
 /// Selects those seeds. It spares the seeds that have failed without accidents.
 const ACCIDENT_SALT: u64 = 0xACC0A1;
 
-/// Share of the other seeds that have slow machines, in percent.
+/// Share of the seeds without accidents whose producers have five requests in flight, in percent.
+const PIPELINING_PERCENT: usize = 50;
+
+/// Selects those seeds. It spares the seeds that have failed with one request in flight.
+const PIPELINING_SALT: u64 = 0x5F24;
+
+/// Share of the seeds without accidents that have slow machines, in percent.
 const SLOW_PERCENT: usize = 12;
 
 /// Selects those seeds. It spares the seeds that have failed on quick machines.
@@ -99,6 +105,8 @@ pub struct Plan {
     /// `None`: disks and links are quick
     pub hardware: Option<Hardware>,
     pub producers: usize,
+    /// `max.in.flight.requests.per.connection` of the idempotent producers without transactions
+    pub max_in_flight: usize,
     /// between two requests of a producer
     pub pause: u64,
     pub members: usize,
@@ -160,6 +168,7 @@ impl Plan {
             delay: *rng.pick(&[MS / 2, 2 * MS, 20 * MS]),
             hardware: None,
             producers: 3,
+            max_in_flight: 1,
             pause: *rng.pick(&[60 * MS, 120 * MS]),
             members: 2,
             commits: true,
@@ -189,6 +198,11 @@ impl Plan {
     /// Over several partitions.
     pub fn with_transactions(self) -> Self {
         Self { partitions: 3, transactional: 3, ..self }
+    }
+
+    /// With five requests in flight, as Java's producer has them. Longer pauses keep the run short.
+    pub fn with_pipelining(self) -> Self {
+        Self { max_in_flight: 5, pause: 2 * self.pause, ..self }
     }
 
     /// With a consumer group, which has classic members in half of the runs.
@@ -276,6 +290,12 @@ impl Plan {
         if Rng::new(seed ^ ACCIDENT_SALT).chance(ACCIDENT_PERCENT) {
             return Self::with_accidents(seed);
         }
+        let plan = Self::without_accidents(seed);
+        let is_pipelined = Rng::new(seed ^ PIPELINING_SALT).chance(PIPELINING_PERCENT);
+        if is_pipelined { plan.with_pipelining() } else { plan }
+    }
+
+    fn without_accidents(seed: u64) -> Self {
         let mut plan = Self::calm(seed);
         // No seed that has failed with another plan has this remainder.
         if seed % 16 == 6 {

@@ -131,7 +131,7 @@ impl World {
                 Answer::Offset(self.committed_offset(node, &group, &partition))
             }
         };
-        self.answer(asker.0, asker.1, answer);
+        self.answer_in_turn(node, asker, answer);
     }
 
     /// A connection of a broker's own stands, or not.

@@ -96,8 +96,18 @@ pub const SCENARIOS: &[Scenario] = &[
         name: "requests arrive after their producer has reconnected",
         issues: &["KAFKA-17754", "KAFKA-15591"],
         prepare: |plan, rng| {
-            *plan = Plan { late_percent: 15, ..plan.clone().with_transactions() };
+            *plan = Plan { late_percent: 15, ..plan.clone().with_transactions().with_pipelining() };
             often(plan, rng, &[Kind::Stop, Kind::Balance], 4 * SECOND);
+        },
+    },
+    Scenario {
+        name: "leaders change while producers have five requests in flight",
+        issues: &["five-in-flight"],
+        prepare: |plan, rng| {
+            *plan = Plan { delay: 20 * MS, late_percent: 2, ..plan.clone().with_pipelining() };
+            // A start knows only the last batch of a producer before the newest segment.
+            plan.limits.segment_bytes = 512;
+            move_leaders(plan, rng);
         },
     },
     Scenario {

@@ -60,10 +60,7 @@ impl World {
         };
         let request = match ask {
             Ask::Produce { partition, records, .. } => {
-                let batches = Batches::new(records).map_while(Result::ok);
-                let records = batches.flat_map(|batch| Record::all_in(&batch));
-                let records = records.map(|(_, record)| record).collect();
-                Some(Request::Produce { partition: partition.clone(), records, transaction })
+                Some(Request::produce(partition, records, transaction))
             }
             Ask::Transaction(Asked::End(_, _, true)) => transaction.map(Request::CommitTransaction),
             Ask::Commit(commit) => Some(Request::CommitOffsets {
@@ -76,8 +73,9 @@ impl World {
         if let Some(request) = &request {
             self.model.on_sent(request);
         }
-        let has_acks_one = matches!(ask, Ask::Produce { needs_all: false, .. });
-        self.clients[client].pending = if has_acks_one { None } else { request };
+        // A producer may have several requests in flight, and reports each acknowledgement itself.
+        let client = &mut self.clients[client];
+        client.pending = if client.is_producer() { None } else { request };
     }
 
     pub(super) fn record_answer(&mut self, client: usize, answer: &Answer) {

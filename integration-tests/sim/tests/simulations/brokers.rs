@@ -126,6 +126,12 @@ fn late_requests_tear_no_transaction() {
 }
 
 #[test]
+fn five_requests_in_flight_lose_double_and_reorder_nothing() {
+    let events = ["producer had five requests in flight"];
+    exercise("five-in-flight", 4, &events, &["ClientsContinue", sim::brokers::views::RULE]);
+}
+
+#[test]
 fn majority_serves_after_a_stop_in_any_order() {
     exercise("cluster-stop", 8, &["machine switched off"], &[sim::brokers::absences::RULE]);
 }

@@ -1,4 +1,6 @@
 //! Produce requests of one connection that are in progress together. Apache's broker takes one at a time.
+//!
+//! This broker has read no registrations, so an idempotent batch claims its partition. The tests with real processes have the rest.
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
@@ -125,4 +127,50 @@ async fn retry_of_a_forgotten_batch_is_acknowledged_only_once_it_is_committed() 
     let answer = receive(&mut client).await;
     assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, 2));
     assert_eq!(log_end(&server, 0).await, 20);
+}
+
+#[tokio::test]
+async fn gap_is_hidden_while_the_answer_to_the_refused_batch_waits_for_another_partition() {
+    let server = leader().await;
+    server.topic("sole", 1, LogConfig::default(), true).await;
+    let set_leader = async |leader, epoch| {
+        let role = Assignment {
+            leader: BrokerId(leader),
+            leader_epoch: LeaderEpoch(epoch),
+            replicas: vec![BrokerId(leader)],
+            isr: vec![BrokerId(leader)],
+            ..Default::default()
+        };
+        let done = server.logs.shards().run_on(TopicPartition::new("sole", 0), move |hosted| {
+            hosted.become_follower(&role);
+            if leader == 1 { hosted.become_leader(&role) } else { Ok(()) }
+        });
+        done.await.unwrap().unwrap();
+    };
+    let to_sole = |sequence| {
+        let mut request = numbered(0, sequence);
+        request.topic_data[0].name = "sole".into();
+        request
+    };
+    let waiting = ProduceRequest { timeout_ms: 600_000, ..produce("t", 0, values(&["a"]), -1) };
+
+    let mut client = server.client().await;
+    client.call(9, &to_sole(0)).await;
+    set_leader(2, 4).await;
+    let mut refused = to_sole(1);
+    refused.topic_data.extend(waiting.topic_data.clone());
+    client.send(9, &refused).await;
+    client.send(9, &waiting).await;
+    await_log_end(&server, 0, 2).await;
+
+    set_leader(1, 5).await;
+    client.send(9, &to_sole(2)).await;
+    client.send(9, &waiting).await;
+    await_log_end(&server, 0, 3).await;
+    server.log_end(TopicPartition::new("sole", 0)).await;
+
+    confirm(&mut server.client().await, 3).await;
+    for code in [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NONE].repeat(2) {
+        assert_eq!(receive(&mut client).await.error_code, code);
+    }
 }

@@ -29,6 +29,7 @@ mod elect_leaders;
 mod end_txn;
 mod fetch;
 mod find_coordinator;
+mod gaps;
 mod group_configs;
 mod group_describe;
 mod group_heartbeat;
@@ -104,7 +105,7 @@ pub enum Handled {
     Direct(Pin<Box<dyn Future<Output = Answer> + Send>>),
     /// no later request of the connection may be begun before this is done: it waits for room in a queue
     Barrier(Pin<Box<dyn Future<Output = Handled> + Send>>),
-    /// A barrier that begins only after the answers to all earlier claims of these partitions on its connection are sent.
+    /// A barrier that begins only when the unanswered requests of its connection leave room in these partitions.
     Claim(Vec<TopicPartition>, Pin<Box<dyn Future<Output = Handled> + Send>>),
     /// the request wants no answer (Produce with acks=0)
     NoReply,

@@ -1,7 +1,6 @@
 //! The client of a connection, with its quotas: handlers say until when it is left alone, and the connection says how
 //! much time of threads it has taken. Mirrors ThrottledChannel, and the times in RequestChannel.Request.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,12 +9,12 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use broker_cluster::txn::connections::ConnectionId;
-use broker_common::names::TopicPartition;
 use broker_common::security::{PeerAccess, Principal};
 use broker_storage::metrics::SoftwareCount;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
+use super::gaps::Gaps;
 use crate::service::coordinators::share::ShareConnection;
 use crate::service::inquiry::clients::Senders;
 use crate::service::leadership::shared_lease::WatcherGuard;
@@ -41,8 +40,7 @@ pub struct Peer {
     spent_ns: AtomicU64,
     /// counts the connection for the software that it has named, before or after its login
     pub(super) software_count: Arc<OnceLock<Option<SoftwareCount>>>,
-    /// each partition's batches that may still be in flight behind one that may be stored, and was not acknowledged
-    pub(super) behind_unacknowledged: Mutex<BTreeMap<TopicPartition, u8>>,
+    pub(super) gaps: Gaps,
     /// set if another broker watches this one over the connection
     pub(super) watcher: OnceLock<WatcherGuard>,
     /// ends the share sessions of the connection
@@ -69,7 +67,7 @@ impl Peer {
             held_until_ms: AtomicU64::new(0),
             spent_ns: AtomicU64::new(0),
             software_count: Arc::default(),
-            behind_unacknowledged: Mutex::default(),
+            gaps: Gaps::default(),
             watcher: OnceLock::new(),
             share_connection: OnceLock::new(),
             software: Arc::default(),

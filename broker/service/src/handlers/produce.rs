@@ -2,7 +2,6 @@
 //! request's frame until the log writes them. Mirrors kafka.server.KafkaApis.handleProduceRequest
 //! and ReplicaManager.appendRecords.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use broker_common::java_errors::explain;
@@ -25,6 +24,7 @@ use smallvec::SmallVec;
 use tracing::{debug, info};
 
 use super::access::DeniedNames;
+use super::gaps::RequestNumber;
 use super::offload;
 use super::records::{check_allowed, leader_of};
 use super::{Answer, Call, Handled, transactions};
@@ -35,9 +35,6 @@ const ADMIN_CLIENT: &str = "__admin_client";
 
 const ACKS_ALL: i16 = -1;
 const ACKS_LEADER: i16 = 1;
-
-/// Requests that an idempotent producer has in flight on one connection.
-const MAX_IN_FLIGHT: u8 = 5;
 
 /// From this version on producers know TRANSACTION_ABORTABLE (KIP-890).
 const WITH_ABORTABLE: i16 = 11;
@@ -50,9 +47,8 @@ pub(super) fn handle(call: Call, request: ProduceRequest) -> Handled {
     Handled::Claim(claimed, Box::pin(async move { begin(call, request) }))
 }
 
-/// Returns the partitions that may have only one unanswered batch of this producer: those of idempotent batches that another
-/// broker may lead next. That broker may be Apache's. It recognizes a retry among the last five batches, and after a restart
-/// only if it repeats the last one.
+/// Returns the partitions in which [the unanswered batches are limited](broker_storage::partition::claims): those of idempotent
+/// batches that another broker may lead next.
 fn partitions_to_claim(call: &Call, request: &ProduceRequest) -> Vec<TopicPartition> {
     let mut claimed = Vec::new();
     if request.acks == 0 {
@@ -102,8 +98,15 @@ fn append(call: Call, request: ProduceRequest) -> Handled {
     call.charge_produce();
     let ProduceRequest { acks, timeout_ms, .. } = request;
     let limit = Duration::from_millis(timeout_ms.max(0) as u64);
-    let mut produce =
-        Produce { call, acks, limit, response: ProduceResponse::default(), at: SmallVec::new() };
+    let number = call.peer.gaps.begin();
+    let mut produce = Produce {
+        call,
+        number,
+        acks,
+        limit,
+        response: ProduceResponse::default(),
+        at: SmallVec::new(),
+    };
     let transactional_id = request.transactional_id.clone();
     if !may_write_transactions(&produce.call, &request) {
         return produce.refuse_all(&request).into();
@@ -190,6 +193,7 @@ struct Place {
 /// One request on its way.
 struct Produce {
     call: Call,
+    number: RequestNumber,
     acks: i16,
     limit: Duration,
     /// complete but for the results of the logs
@@ -365,39 +369,13 @@ impl Produce {
         if self.acks == ACKS_LEADER && !self.call.broker.lease.is_valid() {
             Box::pin(self.wait_for_lease()).await;
         }
+
+        let has_gap =
+            |appended: &Appended| matches!(appended.result, Err(LogError::OutOfOrderSequence(_)));
+        if done.iter().any(has_gap) {
+            Box::pin(self.call.peer.gaps.wait_for_earlier(self.number)).await;
+        }
         self.respond()
-    }
-
-    /// Lets the requests behind a batch with an unknown fate be retried like that batch. If this broker has got its leadership or
-    /// its lease back meanwhile, they find a gap in their sequence. librdkafka takes a new epoch for that error, and then writes
-    /// the first batch again although it may be committed. Java's broker reports the gap.
-    fn hide_gaps_behind_unacknowledged(&mut self) {
-        // A partition stays listed if its producer has gone to another leader.
-        const MAX_LISTED_PARTITIONS: usize = 4096;
-        let behind = self.call.peer.behind_unacknowledged.lock();
-        let mut behind = behind.unwrap_or_else(PoisonError::into_inner);
-        if behind.len() > MAX_LISTED_PARTITIONS {
-            behind.clear();
-        }
-
-        for topic in &mut self.response.responses {
-            for answer in &mut topic.partition_responses {
-                let is_unknown = is_fate_unknown(answer.error_code);
-                if behind.is_empty() && !is_unknown {
-                    continue;
-                }
-
-                let partition = TopicPartition::new(&topic.name, answer.index);
-                let left = behind.remove(&partition).unwrap_or(0);
-                if left > 0 && answer.error_code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER {
-                    answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
-                }
-                let next = if is_unknown { MAX_IN_FLIGHT - 1 } else { left.saturating_sub(1) };
-                if next > 0 {
-                    behind.insert(partition, next);
-                }
-            }
-        }
     }
 
     /// Waits while the lease is in doubt, and takes back the acknowledgements of partitions that another broker may lead.
@@ -473,7 +451,7 @@ impl Produce {
     }
 
     fn respond(mut self) -> Answer {
-        self.hide_gaps_behind_unacknowledged();
+        self.call.peer.gaps.finish(self.number, &mut self.response);
 
         let failed = |p: &PartitionProduceResponse| p.error_code != ErrorCode::NONE;
         let mut partitions = self.response.responses.iter().flat_map(|t| &t.partition_responses);
@@ -532,18 +510,6 @@ fn check_records(records: &Bytes, version: i16, transactional_id: bool) -> Resul
         return Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
     }
     Ok(())
-}
-
-/// Whether a batch with this answer may be in the log. Even one that was not appended may be the retry of a stored batch.
-fn is_fate_unknown(code: ErrorCode) -> bool {
-    matches!(
-        code,
-        ErrorCode::REQUEST_TIMED_OUT
-            | ErrorCode::NOT_LEADER_OR_FOLLOWER
-            | ErrorCode::NOT_ENOUGH_REPLICAS
-            | ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND
-            | ErrorCode::KAFKA_STORAGE_ERROR
-    )
 }
 
 /// Errors that every cluster has at times.

@@ -5,6 +5,9 @@
 use broker_common::names::TopicPartition;
 use hashbrown::HashMap;
 
+/// The batches that an idempotent producer has in flight to one partition, and that a running broker remembers.
+pub const MAX_IN_FLIGHT: usize = 5;
+
 #[derive(Debug, Default)]
 pub struct Claims {
     /// The number of the last request that has claimed each partition.

@@ -168,13 +168,6 @@ impl Client {
         }
     }
 
-    pub(super) fn requests_in_flight(&self) -> usize {
-        match &self.role {
-            Role::Producer(producer) => producer.requests_in_flight(),
-            _ => usize::from(self.is_waiting),
-        }
-    }
-
     pub(super) fn forget_epochs(&mut self) {
         self.epochs.clear();
     }

@@ -49,9 +49,8 @@ impl World {
             let until = self.now + BACKOFF + self.rng.next_u64() % longest;
             self.stall(conn, until);
         }
-        // A request behind another one may also be held back while its client stays.
-        if self.clients[client].requests_in_flight() > 1 && self.rng.chance(self.plan.late_percent)
-        {
+        // The broker may refuse the first batch of a new producer, and be ready when the second one arrives.
+        if self.producer(client).is_some_and(|producer| producer.has_sent_second_batch()) {
             let until = self.now + self.rng.next_u64() % (2 * BACKOFF);
             self.stall(conn, until);
         }

@@ -2,6 +2,8 @@
 //!
 //! - It repeats a batch only when all earlier ones are acknowledged, and sends no new batch while one waits to be repeated.
 //! - It repeats a batch that is out of order only if an earlier one is not acknowledged. Otherwise the log has lost a batch.
+//!
+//! One with an odd id differs in the first rule: it repeats all its batches at once, so its retries overlap too.
 
 use std::collections::VecDeque;
 
@@ -65,10 +67,6 @@ impl Producer {
         }
     }
 
-    pub(super) fn requests_in_flight(&self) -> usize {
-        self.in_flight.len()
-    }
-
     pub(super) fn on_disconnected(&mut self) {
         self.in_flight.clear();
         // A batch without sequence numbers may have been appended, and its retry would double it.
@@ -77,9 +75,17 @@ impl Producer {
         }
     }
 
-    /// Returns the first batch, if it waits to be repeated.
-    fn due_retry(&self) -> Option<&Batch> {
-        self.batches.front().filter(|first| !self.in_flight.contains(&first.sequence))
+    /// Returns the index of the batch that may be repeated now.
+    fn due_retry(&self) -> Option<usize> {
+        let index =
+            self.batches.iter().position(|batch| !self.in_flight.contains(&batch.sequence))?;
+        let repeats_all = self.id % 2 == 1;
+        (index == 0 || repeats_all && index == self.in_flight.len()).then_some(index)
+    }
+
+    /// Returns whether the last request follows the producer's very first batch.
+    pub(super) fn has_sent_second_batch(&self) -> bool {
+        self.in_flight.len() == 2 && self.in_flight[0] == 0
     }
 
     pub(super) fn may_send(&self) -> bool {
@@ -89,7 +95,7 @@ impl Producer {
 
     /// Returns the records of the next request. A new batch gets `count` records.
     fn send(&mut self, client: usize, count: usize, now: u64, keys: Option<Keys>) -> Bytes {
-        let index = if self.due_retry().is_some() { 0 } else { self.batches.len() };
+        let index = self.due_retry().unwrap_or(self.batches.len());
         if index == self.batches.len() {
             self.add_batch(client, count, now, keys);
         }
@@ -142,7 +148,7 @@ impl Producer {
 }
 
 impl World {
-    fn producer(&mut self, at: usize) -> Option<&mut Producer> {
+    pub(super) fn producer(&mut self, at: usize) -> Option<&mut Producer> {
         match &mut self.clients[at].role {
             Role::Producer(producer) => Some(producer),
             _ => None,
@@ -156,7 +162,7 @@ impl World {
         let Some(producer) = self.producer(at) else { return Ask::Leader(partition) };
         let records = producer.send(at, count, now, keys);
         let needs_all = producer.needs_all;
-        let in_flight = producer.requests_in_flight();
+        let in_flight = producer.in_flight.len();
         let may_send = producer.may_send();
 
         self.clients[at].is_waiting = false;
@@ -244,7 +250,7 @@ mod tests {
 
     #[test]
     fn producer_has_five_new_batches_in_flight_and_repeats_one_at_a_time() {
-        let mut producer = Producer::new(7, true, 5);
+        let mut producer = Producer::new(8, true, 5);
         assert_eq!(fill(&mut producer), [0, 1, 2, 3, 4]);
         acknowledge(&mut producer);
         assert_eq!(fill(&mut producer), [1, 2, 3, 4, 5]);

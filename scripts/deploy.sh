@@ -36,7 +36,7 @@ replaces Apache's servers. It keeps data and your lines in the configuration, an
   --remove-client NAME  revokes a certificate of add-client.sh, and removes its ACLs
   --accept-system-disk  lets a new card or a restore keep data on the system's disk, where the cluster has a separate one
   --reset-clones        gives each machine with a copy of another one's card its own ids and data
-  --back-to-apache      removes the package and starts Apache's servers again, one machine at a time
+  --back-to-apache      removes the package and starts Apache's servers again, one machine at a time. Stop the producers first
   --uninstall           stops the cluster and removes the package. Data and configuration stay
   --new-cluster         founds a cluster on empty machines that were a part of another one
   --keys DIR            the folder of the certificates (default: keys of this checkout)

@@ -19,6 +19,7 @@ use broker_common::names::TopicPartition;
 use broker_service::handlers::Peer;
 use broker_service::handlers::{Answer, Handled, dispatch, may_overlap};
 use broker_service::service::Broker;
+use broker_service::service::leadership::overlap::OverlapGuard;
 use broker_storage::metrics::{Account, RequestTimer, UnsentAnswers};
 use broker_storage::partition::claims::Claims;
 use proto::kafka::{ApiKey, FrameOut};
@@ -75,6 +76,7 @@ struct PendingBarrier {
     handled: Pin<Box<dyn Future<Output = Handled> + Send>>,
     /// The partitions that it has to claim before it begins.
     unclaimed: Vec<TopicPartition>,
+    overlap: Option<OverlapGuard>,
     timed: Option<RequestTimer>,
     reserved: Reservation,
 }
@@ -409,7 +411,7 @@ impl Connection {
             begun = true;
             let timed = RequestTimer::begin(&frame, self.read_at);
             let handled = dispatch(&self.broker, &self.peer, frame);
-            self.accept_handler_result(handled, timed, reserved, cx)?;
+            self.accept_handler_result(handled, None, timed, reserved, cx)?;
         }
         Ok(begun)
     }
@@ -418,6 +420,7 @@ impl Connection {
     fn accept_handler_result(
         &mut self,
         handled: Handled,
+        overlap: Option<OverlapGuard>,
         mut timed: Option<RequestTimer>,
         reserved: Reservation,
         cx: &mut Context<'_>,
@@ -437,11 +440,13 @@ impl Connection {
             Handled::Pending(answer) | Handled::Direct(answer) => Work::Answering(answer),
             Handled::Barrier(handled) => {
                 let unclaimed = Vec::new();
-                self.entering = Some(PendingBarrier { handled, unclaimed, timed, reserved });
+                self.entering =
+                    Some(PendingBarrier { handled, unclaimed, overlap, timed, reserved });
                 return Ok(());
             }
             Handled::Claim(unclaimed, handled) => {
-                self.entering = Some(PendingBarrier { handled, unclaimed, timed, reserved });
+                self.entering =
+                    Some(PendingBarrier { handled, unclaimed, overlap, timed, reserved });
                 return Ok(());
             }
             Handled::NoReply => {
@@ -455,6 +460,7 @@ impl Connection {
         let mut request = InProgress::new(work, timed, reserved);
         request.is_direct = is_direct;
         request.span = self.last_span;
+        request.overlap = overlap;
 
         let place = self.in_progress.len();
         let mut clock = LazyClock::default();
@@ -573,17 +579,25 @@ impl Connection {
         if !entering.unclaimed.is_empty() {
             // An answer counts only once it has left. Each one that leaves wakes this task.
             let unanswered = self.oldest..self.oldest + self.in_progress.len() as u64;
-            if !self.outbox.is_empty() || !self.claims.try_claim(&entering.unclaimed, unanswered) {
+            let mut guard = None;
+            let may_overlap = |partition: &TopicPartition| {
+                guard.get_or_insert_with(|| self.broker.overlap.new_guard());
+                self.broker.allows_overlap(partition)
+            };
+            if !self.outbox.is_empty()
+                || !self.claims.try_claim(&entering.unclaimed, unanswered, may_overlap)
+            {
                 return Ok(false);
             }
+            entering.overlap = guard;
             entering.unclaimed.clear();
         }
 
         let Poll::Ready(handled) = entering.handled.as_mut().poll(cx) else {
             return Ok(false);
         };
-        if let Some(PendingBarrier { timed, reserved, .. }) = self.entering.take() {
-            self.accept_handler_result(handled, timed, reserved, cx)?;
+        if let Some(PendingBarrier { overlap, timed, reserved, .. }) = self.entering.take() {
+            self.accept_handler_result(handled, overlap, timed, reserved, cx)?;
         }
         Ok(true)
     }

@@ -53,6 +53,7 @@ pub(crate) fn broker_info(config: &KafkaConfig, net: &Net) -> BrokerInfo {
         group_protocols: config.group_protocols(),
         reports_logs: true,
         knows_eligible: true,
+        searches_retries: true,
     }
 }
 

@@ -1,4 +1,4 @@
-//! The end in good order: leaderships are handed over, connections closed, logs flushed and closed.
+//! The end in good order: overlapping batches are answered, leaderships handed over, connections closed, logs flushed and closed.
 //! Mirrors kafka.server.KafkaServer.shutdown and controlledShutdown.
 //!
 //! The hand-over waits for servers that run, because a busy controller or a follower that catches up still moves leaderships.
@@ -37,6 +37,9 @@ const MIN_SILENCE: Duration = Duration::from_secs(5);
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(2500);
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Time for the answers to overlapping batches. They take a round trip, unless a follower hangs.
+const OVERLAP_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Time in which a session must find another server of ZooKeeper.
 const RECONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(300);
@@ -71,6 +74,7 @@ pub(crate) async fn shut_down(
     if let Some(fetchers) = broker.replicas.fetchers() {
         fetchers.begin_stop();
     }
+    end_overlap(broker).await;
     if broker.config().controlled_shutdown_enable {
         broker.metrics.state.set(BrokerState::PendingControlledShutdown);
         controlled_shutdown(broker).await;
@@ -103,6 +107,17 @@ pub(crate) async fn shut_down(
         let _ = tokio::task::spawn_blocking(close).await;
     }
     let _ = tokio::task::spawn_blocking(proto_status::history::close).await;
+}
+
+/// Leaves each producer with at most one unanswered batch in a partition, because Apache's broker may start on these logs next.
+async fn end_overlap(broker: &Broker) {
+    broker.overlap.begin_stop();
+    if timeout(OVERLAP_TIMEOUT, broker.overlap.wait_for_answers()).await.is_err() {
+        info!(
+            "Some batches have no answer after {} ms. The stop continues, and their producers will send them again",
+            OVERLAP_TIMEOUT.as_millis()
+        );
+    }
 }
 
 /// Hands the leaderships over, for as long as the servers that are needed for that still run.

@@ -130,6 +130,12 @@ pub enum Mutant {
     OfferOnlyForDamage,
     /// a broker gives a repair up after its first round
     RepairOnce,
+    /// a producer's batches overlap although only some replicas announce that they search their logs
+    OverlapForOneAnnouncement,
+    /// a broker announces that it searches its log for a retry, and knows only the batches in its memory
+    SkipSearchForRetry,
+    /// the second batch of a new producer overtakes its refused first one (KAFKA-15591)
+    OvertakeRefused,
 }
 
 #[cfg(debug_assertions)]

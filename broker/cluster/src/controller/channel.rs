@@ -199,6 +199,7 @@ mod tests {
                 group_protocols: Vec::new(),
                 reports_logs: true,
                 knows_eligible: true,
+                searches_retries: true,
             },
         };
         (silent, broker)

@@ -36,6 +36,7 @@ fn broker(id: i32) -> LiveBroker {
         group_protocols: Vec::new(),
         reports_logs: true,
         knows_eligible: true,
+        searches_retries: true,
     };
     LiveBroker {
         id: BrokerId(id),

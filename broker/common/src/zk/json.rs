@@ -86,6 +86,8 @@ pub struct BrokerInfo {
     pub reports_logs: bool,
     /// The broker commits nothing while a state has [`Eligible`] replicas. Java ignores this field.
     pub knows_eligible: bool,
+    /// The broker searches its log for the original of a retried batch. Java ignores this field.
+    pub searches_retries: bool,
 }
 
 /// The lease that a broker announces in its registration.
@@ -149,6 +151,9 @@ impl BrokerInfo {
         if self.reports_logs {
             json[registration::REPORTS_LOGS] = true.into();
         }
+        if self.searches_retries {
+            json[registration::SEARCHES_RETRIES] = true.into();
+        }
 
         if let Some(lease) = self.lease {
             json[registration::LEASE_MS] = lease.ms.into();
@@ -198,6 +203,7 @@ impl BrokerInfo {
             group_protocols: protocols.filter_map(GroupProtocol::from_name).collect(),
             knows_eligible: json.get(registration::KNOWS_ELIGIBLE) == Some(&Value::Bool(true)),
             reports_logs: json.get(registration::REPORTS_LOGS) == Some(&Value::Bool(true)),
+            searches_retries: json.get(registration::SEARCHES_RETRIES) == Some(&Value::Bool(true)),
         })
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use broker_service::handlers::Answer;
+use broker_service::service::leadership::overlap::OverlapGuard;
 use broker_storage::metrics::RequestTimer;
 
 use super::produce_window::Span;
@@ -27,6 +28,8 @@ pub(super) struct InProgress {
     pub(super) is_direct: bool,
     /// of a produce
     pub(super) span: Option<Span>,
+    /// It is set if an earlier batch in one of the request's partitions had no answer. A stop waits for it.
+    pub(super) overlap: Option<OverlapGuard>,
 }
 
 pub(super) enum Work {
@@ -36,7 +39,16 @@ pub(super) enum Work {
 
 impl InProgress {
     pub(super) fn new(work: Work, timed: Option<RequestTimer>, reserved: Reservation) -> Self {
-        Self { work, timed, reserved, signal: None, is_fresh: false, is_direct: false, span: None }
+        Self {
+            work,
+            timed,
+            reserved,
+            signal: None,
+            is_fresh: false,
+            is_direct: false,
+            span: None,
+            overlap: None,
+        }
     }
 
     /// Asks for the answer; how many bytes it has, if it is here now.

@@ -1,4 +1,4 @@
-//! All that a real broker follows in ZooKeeper beside its controller: notifications, members, missed deletions and protocols.
+//! All that a real broker follows in ZooKeeper beside its controller: notifications, members, missed deletions and registrations.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -11,8 +11,9 @@ use broker_service::service::cluster::members;
 use broker_service::service::roles::missed_deletions;
 use proto_client::zk_client::ZkClient;
 
+use super::announcements::read_announcements;
 use super::follower::Follower;
-use super::groups::read_protocols;
+use super::groups::adopt_protocols;
 use super::host::Follow;
 use super::session::Inbox;
 
@@ -36,7 +37,7 @@ impl Followed {
     pub(super) async fn start(client: ZkClient, broker: Arc<Broker>, inbox: Arc<Inbox>) -> Self {
         let notifications = Follower::start(client.clone(), broker.clone(), inbox).await;
         let probe = Box::pin(notifications.probe());
-        read_protocols(&client, &broker).await;
+        follow_registrations(&client, &broker).await;
         members::join(&client, &broker.cluster).await;
         missed_deletions::watch(&client, &broker.roles);
 
@@ -45,10 +46,19 @@ impl Followed {
     }
 }
 
+async fn follow_registrations(client: &ZkClient, broker: &Broker) {
+    if let Some(registrations) = read_announcements(client, &broker.overlap).await {
+        adopt_protocols(broker, registrations);
+    }
+}
+
 impl Follow for Followed {
     type Due = Due;
 
     async fn before_controller(&mut self, path: &str) -> bool {
+        if path == paths::BROKER_IDS {
+            self.broker.overlap.forget_announcements();
+        }
         self.notifications.on_watch_fired(path).await;
         if path == paths::MEMBERS {
             members::read(&self.client, &self.broker.cluster).await;
@@ -63,7 +73,7 @@ impl Follow for Followed {
 
     async fn after_controller(&mut self, path: &str) {
         if path == paths::BROKER_IDS {
-            read_protocols(&self.client, &self.broker).await;
+            follow_registrations(&self.client, &self.broker).await;
         }
     }
 

@@ -3,36 +3,25 @@
 use broker_cluster::group::effect::GroupKind;
 use broker_common::config::group::GroupProtocol;
 use broker_service::service::Broker;
-use proto_client::zk_client::{Error, ZkClient};
 use proto_status::findings::group_protocols;
-use tracing::{error, warn};
+use tracing::warn;
 
-use crate::addresses::read_registrations;
+use super::announcements::Registrations;
 
-/// Reads the protocols of all registered brokers, and sets the watch for the next broker that joins or leaves.
-pub(super) async fn read_protocols(client: &ZkClient, broker: &Broker) {
+/// Records the protocols of all registered brokers.
+pub(super) fn adopt_protocols(broker: &Broker, registrations: Registrations) {
     if !broker.config().new_group_protocols_enable {
         return;
     }
-    match try_read_protocols(client, broker).await {
-        Err(e) if client.state().is_alive() => {
-            error!("the group protocols of the other brokers cannot be read: {e}");
-        }
-        _ => {}
-    }
-}
-
-async fn try_read_protocols(client: &ZkClient, broker: &Broker) -> Result<(), Error> {
-    let brokers = read_registrations(client, true).await?.into_iter();
-    let brokers =
-        brokers.map(|(id, info)| (id, info.map(|info| info.group_protocols).unwrap_or_default()));
+    let brokers = registrations
+        .into_iter()
+        .map(|(id, info)| (id, info.map(|info| info.group_protocols).unwrap_or_default()));
 
     let before = broker.settings.brokers_without(GroupProtocol::Consumer);
     broker.settings.set_registered_protocols(brokers.collect());
     let mut joined = broker.settings.brokers_without(GroupProtocol::Consumer);
     joined.retain(|id| !before.contains(id));
     warn_of_running_groups(broker, &joined);
-    Ok(())
 }
 
 /// Names this coordinator's running groups of the new protocols, which the brokers that have `joined` do not serve.

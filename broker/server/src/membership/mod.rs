@@ -9,13 +9,14 @@
 //! `controller_watch` notices the death of another controller; `former_id` lets a broker change its number,
 //! and `former_settings` moves its stored settings; `follower` follows the notifications of changes; `configs`
 //! keeps what /config has, and `users` the passwords among it; `acls` loads the ACLs of clients, `tokens` their
-//! delegation tokens; `groups` reads the group protocols of all brokers; `clock_check` compares this
-//! machine's clock with ZooKeeper's.
+//! delegation tokens; `announcements` reads the registrations of all brokers, and `groups` keeps their group protocols;
+//! `clock_check` compares this machine's clock with ZooKeeper's.
 //!
 //! `meta.properties` is written after the registration, as in Java, and before the controller's first request is served. A start
 //! that is refused leaves no id.
 
 pub(crate) mod acls;
+pub mod announcements;
 pub(crate) mod broker_host;
 pub(crate) mod clock_check;
 pub(crate) mod configs;

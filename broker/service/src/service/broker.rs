@@ -12,6 +12,7 @@ use broker_cluster::replication::replica_manager::ReplicaManager;
 use broker_common::clock::Clock;
 use broker_common::config::KafkaConfig;
 use broker_common::ids::BrokerId;
+use broker_common::names::TopicPartition;
 use broker_common::zk::ZkAccess;
 use broker_storage::fetch::convert::Conversions;
 use broker_storage::fetch::session::FetchSessions;
@@ -26,6 +27,7 @@ use super::cluster::ClusterView;
 use super::coordinators::Coordinators;
 use super::inquiry::Observations;
 use super::leadership::Leadership;
+use super::leadership::overlap::{Overlap, ReplicaFacts};
 use super::leadership::shared_lease::SharedLease;
 use super::recovery::Recovery;
 use super::roles::Roles;
@@ -52,6 +54,7 @@ pub struct Broker {
     pub metrics: Arc<Metrics>,
     clock: Clock,
 
+    pub overlap: Overlap,
     pub fetch_sessions: FetchSessions,
     pub(crate) conversions: Conversions,
     pub quotas: Quotas,
@@ -173,6 +176,7 @@ impl Broker {
             replicas,
             metrics,
             clock,
+            overlap: Overlap::default(),
             fetch_sessions: FetchSessions::new(usize::try_from(slots).unwrap_or(0), random),
             conversions: Conversions::default(),
             quotas,
@@ -203,6 +207,15 @@ impl Broker {
     /// The configuration of this moment: dynamic changes replace it.
     pub fn config(&self) -> Guard<Arc<KafkaConfig>> {
         self.settings.config()
+    }
+
+    /// Returns whether a producer's batch may begin while an earlier one in this partition has no answer.
+    pub fn allows_overlap(&self, partition: &TopicPartition) -> bool {
+        let facts = ReplicaFacts {
+            may_be_compacted: self.settings.may_be_compacted(&partition.topic),
+            is_reassigning: self.replicas.reassigning_partitions().contains_key(partition),
+        };
+        self.overlap.is_allowed(partition, &self.metadata.load(), facts)
     }
 
     /// Returns the problems that the doctor can learn only from this process.

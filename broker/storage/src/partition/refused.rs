@@ -10,6 +10,8 @@ use broker_common::names::TopicPartition;
 use broker_common::recent::Recent;
 use proto::records::BatchHeader;
 
+use crate::mutants::{self, Mutant};
+
 /// A refused batch that is not retried within this time may have been given up, or stored by another leader.
 const RETRY_WAIT_MS: i64 = 10_000;
 
@@ -47,6 +49,9 @@ impl RefusedBatches {
         batch: &BatchHeader,
         is_new_leader: bool,
     ) -> bool {
+        if mutants::is_active(Mutant::OvertakeRefused) {
+            return false;
+        }
         match self.0.get((partition, batch.producer_id, batch.producer_epoch)) {
             Some(known) => known.is_before(batch),
             None => is_new_leader && batch.base_sequence != 0,

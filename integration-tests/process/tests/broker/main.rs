@@ -39,6 +39,7 @@ mod moves;
 mod node;
 mod ops;
 mod oracle;
+mod overlap;
 mod power_cut;
 mod quotas;
 mod reconfigure;

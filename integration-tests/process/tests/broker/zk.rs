@@ -243,6 +243,7 @@ fn masked(text: &str, port: u16) -> String {
     out = out.replace(",\"group_protocols\":[\"consumer\",\"share\"]", "");
     out = out.replace(",\"knows_eligible\":true", "");
     out = out.replace(",\"reports_logs\":true", "");
+    out = out.replace(",\"searches_retries\":true", "");
     for key in ["\"timestamp\":\"", "\"topic_id\":\"", "\"id\":\""] {
         if let Some(at) = out.find(key) {
             let start = at + key.len();

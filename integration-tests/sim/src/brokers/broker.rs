@@ -17,6 +17,7 @@ use broker_cluster::txn::coordinator::TransactionCoordinator;
 use broker_common::clock::Clock;
 use broker_common::ids::{BrokerEpoch, BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
+use broker_service::service::leadership::overlap::Overlap;
 use broker_service::service::leadership::shared_lease::WatcherGuard;
 use broker_service::service::leadership::{Leadership, full_disk};
 use broker_service::service::recovery::repair;
@@ -105,6 +106,7 @@ pub(super) struct Process {
     pub(super) producer_connections: ProducerConnections,
     /// The connections on which idempotent producers wait for answers.
     pub(super) pipelines: BTreeMap<u64, Pipeline>,
+    pub(super) overlap: Rc<Overlap>,
     pub(super) shares: Shares,
     pub(super) errands: BTreeMap<i32, Errands>,
     /// controller in this epoch
@@ -224,6 +226,7 @@ impl World {
         let (stop, is_stopped) = watch::channel(false);
         let (requests, commands) = mpsc::channel(1024);
         let is_registered = Rc::new(Cell::new(false));
+        let overlap = Rc::<Overlap>::default();
         let member = Member {
             id,
             seed: self.plan.seed ^ (id.get() as u64) << 32 ^ life << 40,
@@ -241,6 +244,8 @@ impl World {
             accepts_loss: node.accidents.accepts_loss,
             stored_topic: self.plan.has_accidents().then_some(self.plan.topic),
             logs: logs.clone(),
+            searches_retries: self.plan.announces(index, life),
+            overlap: (self.plan.max_in_flight > 1).then(|| overlap.clone()),
             metrics: Arc::default(),
             shared: shared.clone(),
         };
@@ -277,6 +282,7 @@ impl World {
             transactions: Coordinator::new(transactions::machine(limits, self.now)),
             producer_connections: ProducerConnections::default(),
             pipelines: BTreeMap::new(),
+            overlap,
             shares: Shares::new(),
             errands: BTreeMap::new(),
             rules: None,
@@ -352,6 +358,7 @@ impl World {
         self.see(&Seen::Stops { broker: node });
         let Some(process) = self.at(node) else { return };
         process.is_stopping = true;
+        process.overlap.begin_stop();
         let life = process.life;
         // controlled.shutdown.max.retries and its backoff, or so
         self.schedule(self.now + 4 * SECOND, Event::StopAnyway { node, life });

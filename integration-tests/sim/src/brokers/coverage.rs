@@ -29,6 +29,7 @@ const REQUIRED_EVENTS: &[&str] = &[
     "damage during a repair",
     "damaged leader offered to hand over",
     "death noticed before the session ended",
+    "five batches overlapped",
     "follower asked where an epoch ends",
     "groups loaded",
     "late acknowledgement refused",

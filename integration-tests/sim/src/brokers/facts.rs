@@ -144,6 +144,15 @@ pub enum Seen<'a> {
     OutOfOrder {
         partition: &'a TopicPartition,
     },
+    /// a broker begins a producer's batch while earlier ones have no answer
+    Overlaps {
+        broker: usize,
+        partition: &'a TopicPartition,
+        batches: usize,
+        /// a replica that has never announced the search for retries
+        older_replica: Option<i32>,
+        is_compacted: bool,
+    },
     /// the state of a partition was written, by this session
     Written {
         partition: &'a TopicPartition,

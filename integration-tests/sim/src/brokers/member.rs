@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::membership::announcements::read_announcements;
 use broker::membership::controller_watch::{DeadController, wait_for_controller_death};
 use broker::membership::host::{Follow, Host, QueuedTransport, Registrant};
 use broker::membership::lifecycle::{Obstacle, Seen};
@@ -27,6 +28,7 @@ use broker_common::zk::access::{create_all, get, retry};
 use broker_common::zk::json::{self, BrokerInfo, LeaseMark, LeaseTerms};
 use broker_common::zk::paths;
 use broker_service::service::leadership::Leadership;
+use broker_service::service::leadership::overlap::Overlap;
 use broker_storage::metrics::Metrics;
 use broker_storage::shard::{IdNotes, LogDirs};
 use proto::kafka::Uuid;
@@ -64,6 +66,9 @@ pub(super) struct Member {
     pub(super) accepts_loss: bool,
     /// the topic whose settings are in ZooKeeper
     pub(super) stored_topic: Option<&'static str>,
+    pub(super) searches_retries: bool,
+    /// It is `None` if no producer has several requests in flight, so the run needs no announcements.
+    pub(super) overlap: Option<Rc<Overlap>>,
     pub(super) metrics: Arc<Metrics>,
     pub(super) shared: Shared,
 }
@@ -135,6 +140,7 @@ impl Member {
             group_protocols: Vec::new(),
             reports_logs: true,
             knows_eligible: true,
+            searches_retries: self.searches_retries,
         }
     }
 
@@ -208,7 +214,7 @@ impl Registrant for Member {
 }
 
 impl Host for Member {
-    type Follower = SettingsFollower;
+    type Follower = SimFollower;
     type Transport = SimWays;
     type ControllerWatch = Pin<Box<dyn Future<Output = DeadController>>>;
 
@@ -220,11 +226,15 @@ impl Host for Member {
         &self.metrics
     }
 
-    async fn follow(&self, client: &ZkClient, _: &Arc<Inbox>) -> SettingsFollower {
+    async fn follow(&self, client: &ZkClient, _: &Arc<Inbox>) -> SimFollower {
         if let Some(topic) = self.stored_topic {
             read_settings(&self.shared, client, topic).await;
         }
-        SettingsFollower {
+        if let Some(overlap) = &self.overlap {
+            read_announcements(client, overlap).await;
+        }
+        SimFollower {
+            overlap: self.overlap.clone(),
             shared: self.shared.clone(),
             client: client.clone(),
             topic: self.stored_topic,
@@ -266,22 +276,32 @@ impl Host for Member {
     }
 }
 
-/// Follows the settings of the clients' topic.
-pub(super) struct SettingsFollower {
+/// Follows the settings of the clients' topic, and the announcements of the brokers.
+pub(super) struct SimFollower {
     shared: Shared,
     client: ZkClient,
     topic: Option<&'static str>,
+    overlap: Option<Rc<Overlap>>,
 }
 
-impl Follow for SettingsFollower {
+impl Follow for SimFollower {
     type Due = Infallible;
 
     async fn before_controller(&mut self, path: &str) -> bool {
+        if let (Some(overlap), paths::BROKER_IDS) = (&self.overlap, path) {
+            overlap.forget_announcements();
+        }
         let Some(topic) = self.topic.filter(|topic| path == paths::topic_config(topic)) else {
             return true;
         };
         read_settings(&self.shared, &self.client, topic).await;
         false
+    }
+
+    async fn after_controller(&mut self, path: &str) {
+        if let (Some(overlap), paths::BROKER_IDS) = (&self.overlap, path) {
+            read_announcements(&self.client, overlap).await;
+        }
     }
 
     async fn wait_until_due(&mut self) -> Infallible {

@@ -47,6 +47,7 @@
 //! | `long-absence` | A machine is away for 3 to 12 such days |
 //! | `wrong-hints`, `wrong-aborts` | Indexes, producer snapshots and the file of leader epochs are changed, cut, lost or unreadable, on any replica. Checkpoints and attributes are lost |
 //! | `KAFKA-17754` | Requests arrive after their producer has continued on a new connection. Producers often change their ids |
+//! | `five-in-flight` | Leaders change while the batches of producers overlap. The first runs of one broker may not announce the search for retries |
 //! | `cluster-stop` | All brokers stop cleanly in any order, and one may not return. `MajorityServes` requires that the others serve within 20 s |
 
 pub mod absences;

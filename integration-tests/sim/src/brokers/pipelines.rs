@@ -3,10 +3,14 @@
 
 use std::collections::VecDeque;
 
+use broker_common::ids::BrokerId;
+use broker_common::names::TopicPartition;
+use broker_service::service::leadership::overlap::ReplicaFacts;
 use broker_storage::partition::claims::Claims;
 
 use super::asks::{Answer, Ask, Asker};
-use super::world::World;
+use super::facts::Seen;
+use super::world::{World, node_of};
 
 /// The requests of one connection that have no answer yet.
 #[derive(Default)]
@@ -48,16 +52,47 @@ impl World {
 
     /// Returns the next request of a connection, if it gets its partition.
     fn claim_next(&mut self, node: usize, conn: u64) -> Option<(u64, Ask)> {
-        let pipeline = self.at(node)?.pipelines.get_mut(&conn)?;
+        let process = self.nodes[node].process.as_mut()?;
+        let pipeline = process.pipelines.get_mut(&conn)?;
         let (_, Ask::Produce { partition, .. }) = pipeline.waiting.front()? else { return None };
+        let partitions = [partition.clone()];
+
+        let facts = ReplicaFacts {
+            may_be_compacted: self.plan.is_compacted(partition),
+            is_reassigning: process.fence.reassigned().contains_key(partition),
+        };
+        let may_overlap =
+            |partition: &_| process.overlap.is_allowed(partition, &process.image, facts);
         let unanswered = pipeline.sent_answers..pipeline.sent_answers + pipeline.begun.len() as u64;
-        if !pipeline.claims.try_claim(std::slice::from_ref(partition), unanswered) {
+        if !pipeline.claims.try_claim(&partitions, unanswered, may_overlap) {
             return None;
         }
 
         let (number, ask) = pipeline.waiting.pop_front()?;
         pipeline.begun.push_back((number, None));
+        // A producer writes to one partition.
+        let batches = pipeline.begun.len();
+        if batches > 1 {
+            self.observe_overlap(node, &partitions[0], batches);
+        }
         Some((number, ask))
+    }
+
+    fn observe_overlap(&mut self, broker: usize, partition: &TopicPartition, batches: usize) {
+        let Some(process) = &self.nodes[broker].process else { return };
+        let known = process.image.partition(&partition.topic, partition.partition);
+        let mut replicas = known.iter().flat_map(|known| &known.replicas).copied();
+        let is_older = |id: &i32| {
+            let node = node_of(BrokerId(*id));
+            !self.plan.announces(node, self.nodes[node].lives)
+        };
+        let older_replica = replicas.find(is_older);
+
+        if batches == 5 {
+            self.coverage.happened("five batches overlapped");
+        }
+        let is_compacted = self.plan.is_compacted(partition);
+        self.see(&Seen::Overlaps { broker, partition, batches, older_replica, is_compacted });
     }
 
     /// Sends an answer as soon as those to the connection's earlier requests have left.

@@ -107,6 +107,8 @@ pub struct Plan {
     pub producers: usize,
     /// `max.in.flight.requests.per.connection` of the idempotent producers without transactions
     pub max_in_flight: usize,
+    /// The first runs of broker 1 are those of an older release, which does not announce the search for retries.
+    pub older_runs: u64,
     /// between two requests of a producer
     pub pause: u64,
     pub members: usize,
@@ -169,6 +171,7 @@ impl Plan {
             hardware: None,
             producers: 3,
             max_in_flight: 1,
+            older_runs: 0,
             pause: *rng.pick(&[60 * MS, 120 * MS]),
             members: 2,
             commits: true,
@@ -202,7 +205,8 @@ impl Plan {
 
     /// With five requests in flight, as Java's producer has them. Longer pauses keep the run short.
     pub fn with_pipelining(self) -> Self {
-        Self { max_in_flight: 5, pause: 2 * self.pause, ..self }
+        let older_runs = *Rng::new(self.seed ^ 0x01D).pick(&[0, 0, 0, 1, 2]);
+        Self { max_in_flight: 5, older_runs, pause: 2 * self.pause, ..self }
     }
 
     /// With a consumer group, which has classic members in half of the runs.
@@ -278,6 +282,11 @@ impl Plan {
     /// The timeout of a broker's session.
     pub(super) fn session_timeout_ms(&self) -> u64 {
         self.session_ms.unwrap_or(self.default_session_ms)
+    }
+
+    /// Returns whether a run of a broker announces the search for retries.
+    pub(super) fn announces(&self, node: usize, life: u64) -> bool {
+        node > 0 || life > self.older_runs
     }
 
     /// `log.flush.before.ack`

@@ -70,6 +70,22 @@ fn broker_that_obeys_the_orders_for_another_one() {
 }
 
 #[test]
+fn batches_that_overlap_next_to_an_older_replica() {
+    is_found(Mutant::OverlapForOneAnnouncement, "five-in-flight", &["OverlapIsAnnounced"]);
+}
+
+#[test]
+fn broker_that_announces_the_search_and_skips_it() {
+    is_found(Mutant::SkipSearchForRetry, "five-in-flight", &["ClientsContinue"]);
+}
+
+#[test]
+#[ignore = "further seeds"]
+fn batch_that_overtakes_a_refused_one() {
+    is_found(Mutant::OvertakeRefused, "five-in-flight", &["ClientsContinue"]);
+}
+
+#[test]
 fn broker_that_trusts_an_address() {
     is_found(Mutant::TrustAddress, "swapped-addresses", &["Heals"]);
 }

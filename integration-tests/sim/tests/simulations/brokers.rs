@@ -127,8 +127,13 @@ fn late_requests_tear_no_transaction() {
 
 #[test]
 fn five_requests_in_flight_lose_double_and_reorder_nothing() {
-    let events = ["producer had five requests in flight"];
-    exercise("five-in-flight", 4, &events, &["ClientsContinue", sim::brokers::views::RULE]);
+    let events = ["five batches overlapped"];
+    exercise(
+        "five-in-flight",
+        4,
+        &events,
+        &["OverlapIsAnnounced", "ClientsContinue", sim::brokers::views::RULE],
+    );
 }
 
 #[test]

@@ -5,10 +5,12 @@
 //! | `shared_lease`, `broker_watch` | this broker's lease, and the watch on another broker's |
 //! | `isr/` | ISR changes of leaders here, sent to the controller, and their log lines |
 //! | `full_disk` | replicas on a full disk leave their ISRs |
+//! | `overlap` | whether several batches of a producer may wait for their answers |
 
 pub mod broker_watch;
 pub mod full_disk;
 pub mod isr;
+pub mod overlap;
 pub mod shared_lease;
 
 use std::sync::Arc;

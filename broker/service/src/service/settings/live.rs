@@ -136,6 +136,18 @@ impl LiveSettings {
         }
     }
 
+    /// Returns whether a topic is compacted, or its settings are unknown. Unlike [`Self::topic_config`], it parses no other key.
+    pub(crate) fn may_be_compacted(&self, topic: &str) -> bool {
+        if self.stored.describe_unknown(self.id, topic).is_some() {
+            return true;
+        }
+        let overrides = self.topic_overrides.load();
+        match overrides.get(topic).and_then(|own| own.get("cleanup.policy")) {
+            Some(policies) => policies.contains("compact"),
+            None => self.config().topic_defaults.cleanup_compact,
+        }
+    }
+
     pub fn log_config(&self, topic: &str) -> LogConfig {
         // read first: settings become known after their values are in force
         let unknown = self.stored.describe_unknown(self.id, topic);

@@ -5,6 +5,8 @@
 //! retry, and its producer then stalls until the batch expires.
 //!
 //! Sequence numbers alone prove nothing, because a new producer may begin with any number. So the log is searched.
+//!
+//! The registration announces this search, and other leaders [rely on it](crate::partition::claims).
 
 use std::io;
 use std::ops::Range;
@@ -15,6 +17,7 @@ use proto::records::BatchHeader;
 use super::LogState;
 use super::producer::Producer;
 use crate::log::files::file::Disk;
+use crate::mutants::{self, Mutant};
 use crate::partition::refused::sequence_distance;
 
 /// Headers that one search reads at most. It skips most of a producer's own batches, so only other producers use this up.
@@ -65,6 +68,9 @@ impl LogState {
 
     /// Searches backwards in growing steps, and then bisects. A producer's sequence numbers rise with their offsets.
     pub(in crate::log) fn find_original(&mut self, retry: &BatchHeader) -> io::Result<Original> {
+        if mutants::is_active(Mutant::SkipSearchForRetry) {
+            return Ok(Original::Absent);
+        }
         let Some((searchable_from, oldest)) = self.producers.forgotten_batches(retry) else {
             return Ok(Original::Absent);
         };

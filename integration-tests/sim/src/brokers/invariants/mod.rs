@@ -26,6 +26,7 @@ mod one_controller;
 mod one_history;
 mod one_owner;
 mod only_owners_commit;
+mod overlap_is_announced;
 mod own_orders;
 mod producers_outlast_full_disk;
 mod queue_drains;
@@ -61,6 +62,7 @@ pub const INVARIANTS: &[(&str, Check)] = &[
     ("AcknowledgedIsCommitted", acknowledged_is_committed::check),
     ("ReadIsCommitted", read_is_committed::check),
     ("ClientsContinue", clients_continue::check),
+    ("OverlapIsAnnounced", overlap_is_announced::check),
     ("WritesAreFenced", writes_are_fenced::check),
     ("EpochsGrow", epochs_grow::check),
     ("LeaderIsInSync", leader_is_in_sync::check),

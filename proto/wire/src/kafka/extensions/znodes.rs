@@ -30,6 +30,8 @@ pub mod registration {
     pub const REPORTS_LOGS: &str = "reports_logs";
     /// Whether the broker commits nothing while a state has [`ELIGIBLE`](super::partition_state::ELIGIBLE).
     pub const KNOWS_ELIGIBLE: &str = "knows_eligible";
+    /// Whether the broker searches its log for the original of a retried batch.
+    pub const SEARCHES_RETRIES: &str = "searches_retries";
 }
 
 /// Fields of `/brokers/topics/TOPIC/partitions/N/state`.

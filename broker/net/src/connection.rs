@@ -2,6 +2,7 @@
 //! the same order. Only requests that keep their order by themselves are in progress together. One task; a request whose
 //! answer is ready at once costs no hop. Mirrors kafka.network.Processor for one channel.
 
+mod burst;
 mod direct_send;
 mod in_progress;
 mod produce_window;
@@ -109,6 +110,8 @@ pub(super) struct Connection {
     /// behind those in progress
     entering: Option<PendingBarrier>,
     claims: Claims,
+    /// The bytes of the requests in the present burst, or 0 without one.
+    burst_bytes: usize,
     outbox: Outbox,
     /// memory of the request at the start of `buf`, once there is some
     reserved: Option<Reservation>,
@@ -117,6 +120,8 @@ pub(super) struct Connection {
     reserving: Option<PendingMemory>,
     /// bytes to read at once, in addition to the missing part of the request at the start of `buf`
     reach: usize,
+    /// The last read has used all its room, so the socket may have more.
+    was_read_full: bool,
     /// when the bytes in `buf` came
     read_at: std::time::Instant,
     /// answers in the outbox, and what it has to have written for each
@@ -163,11 +168,13 @@ impl Connection {
             window,
             entering: None,
             claims: Claims::default(),
+            burst_bytes: 0,
             outbox,
             reserved: None,
             expects: false,
             reserving: None,
             reach: READ_SIZE_RANGE.0,
+            was_read_full: false,
             read_at: std::time::Instant::now(),
             sending: VecDeque::new(),
             read_closed: false,
@@ -241,7 +248,9 @@ impl Connection {
         // One reading is exact enough, because this loop soon gives way to other tasks.
         let mut clock = LazyClock::default();
         loop {
-            let is_done = match self.make_progress(cx) {
+            let progress = self.make_progress(cx);
+            self.end_burst();
+            let is_done = match progress {
                 Ok(is_done) => is_done,
                 Err(end) => match self.end_with(end) {
                     Some(end) => return Poll::Ready(end),
@@ -408,10 +417,17 @@ impl Connection {
                 self.buf.shrink(max);
             }
 
+            if is_produce {
+                self.join_burst(size);
+            }
+
             begun = true;
             let timed = RequestTimer::begin(&frame, self.read_at);
             let handled = dispatch(&self.broker, &self.peer, frame);
             self.accept_handler_result(handled, None, timed, reserved, cx)?;
+
+            // A produce that need not wait at its barriers stays in the burst.
+            while is_produce && self.poll_entering(cx)? {}
         }
         Ok(begun)
     }

@@ -57,6 +57,7 @@ impl Connection {
             }
             Ok(read) => {
                 self.read_at = std::time::Instant::now();
+                self.was_read_full = read >= spare;
                 // a busy peer's requests come in few reads, an idle one's take little room
                 if read == spare {
                     self.reach = (self.reach * 2).min(READ_SIZE_RANGE.1);

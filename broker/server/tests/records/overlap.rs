@@ -6,11 +6,13 @@ use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::LogConfig;
 use broker_storage::partition::Assignment;
-use proto::kafka::ErrorCode;
+use proto::kafka::messages::fetch::{FetchPartition, FetchRequest};
 use proto::kafka::messages::produce::{PartitionProduceResponse, ProduceRequest};
-use proto::records::BatchOptions;
+use proto::kafka::{ErrorCode, frame};
+use proto::records::{BatchOptions, Batches};
 
 use super::followers::replicate;
+use super::queues::LONG_POLL_MS;
 use super::support::{Client, Server, batch, produce, start, values, wait_until};
 
 /// Returns a request with one record, which waits for the follower as long as the test runs.
@@ -172,5 +174,43 @@ async fn gap_is_hidden_while_the_answer_to_the_refused_batch_waits_for_another_p
     confirm(&mut server.client().await, 3).await;
     for code in [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::NONE].repeat(2) {
         assert_eq!(receive(&mut client).await.error_code, code);
+    }
+}
+
+#[tokio::test]
+async fn waiting_follower_gets_all_partitions_of_all_requests_that_have_arrived_together() {
+    let server = leader().await;
+    let mut request = ProduceRequest { timeout_ms: 600_000, ..produce("t", 0, values(&["a"]), -1) };
+    let second = produce("t", 1, values(&["a"]), -1).topic_data.remove(0).partition_data;
+    request.topic_data[0].partition_data.extend(second);
+
+    let mut client = server.client().await;
+    let mut follower = server.client().await;
+    client.send(9, &request).await;
+    let mut end = 1;
+    await_log_end(&server, 0, end).await;
+    await_log_end(&server, 1, end).await;
+
+    let mut unanswered = 1;
+    for requests in [1, 5].repeat(10) {
+        // The answers show that the fetch waits in both partitions.
+        let mut fetch = replicate("t", end);
+        fetch.max_wait_ms = LONG_POLL_MS;
+        let partitions = &mut fetch.topics[0].partitions;
+        partitions.push(FetchPartition { partition: 1, ..partitions[0].clone() });
+        follower.send(11, &fetch).await;
+        for _ in 0..unanswered {
+            receive(&mut client).await;
+        }
+
+        let frame = frame::encode_request(9, 0, None, &request).unwrap().into_bytes().unwrap();
+        client.send_raw(&frame.repeat(requests)).await;
+        let (_, fetched) = follower.receive::<FetchRequest>(11).await;
+        let partitions = fetched.responses.iter().flat_map(|topic| &topic.partitions);
+        let counts = partitions.map(|data| Batches::new(data.records.bytes().unwrap()).count());
+        assert_eq!(counts.collect::<Vec<_>>(), [requests; 2]);
+
+        end += requests as i64;
+        unanswered = requests;
     }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use broker_cluster::txn::connections::ConnectionId;
 use broker_common::security::{PeerAccess, Principal};
 use broker_storage::metrics::SoftwareCount;
+use broker_storage::shard::Burst;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
@@ -41,6 +42,8 @@ pub struct Peer {
     /// counts the connection for the software that it has named, before or after its login
     pub(super) software_count: Arc<OnceLock<Option<SoftwareCount>>>,
     pub(super) gaps: Gaps,
+    /// It is set while the connection begins produce requests that have arrived together.
+    burst: Mutex<Option<Burst>>,
     /// set if another broker watches this one over the connection
     pub(super) watcher: OnceLock<WatcherGuard>,
     /// ends the share sessions of the connection
@@ -68,6 +71,7 @@ impl Peer {
             spent_ns: AtomicU64::new(0),
             software_count: Arc::default(),
             gaps: Gaps::default(),
+            burst: Mutex::default(),
             watcher: OnceLock::new(),
             share_connection: OnceLock::new(),
             software: Arc::default(),
@@ -112,6 +116,15 @@ impl Peer {
 
     pub(super) fn senders(&self) -> MutexGuard<'_, Senders> {
         self.senders.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn burst(&self) -> Option<Burst> {
+        self.burst.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Sets the burst of the next appends, and returns the former one.
+    pub fn replace_burst(&self, burst: Option<Burst>) -> Option<Burst> {
+        std::mem::replace(&mut self.burst.lock().unwrap_or_else(PoisonError::into_inner), burst)
     }
 
     /// Nothing is read from it, and no further request begun, before this millisecond. Whether that is later than before.

@@ -167,7 +167,8 @@ fn may_write_transactions(call: &Call, request: &ProduceRequest) -> bool {
 /// Gets records into the shards' queues.
 fn submit(produce: Produce, items: Vec<AppendItem>) -> Handled {
     let commit_within = (produce.acks == ACKS_ALL).then_some(produce.limit);
-    match produce.call.broker.shards().submit_append(items, Origin::Client, commit_within) {
+    let burst = produce.call.peer.burst();
+    match produce.call.broker.shards().submit_append(items, Origin::Client, commit_within, burst) {
         Ok(Submitted::Queued(pending)) if produce.acks != 0 => {
             Handled::Direct(Box::pin(produce.run(pending)))
         }

@@ -14,6 +14,7 @@ use super::*;
 use crate::log::{Isolation, LogConfig, LogError, delete_old_segments};
 use crate::partition::Assignment;
 
+mod bursts;
 mod commit_notes;
 mod deletions;
 mod folders;
@@ -92,7 +93,7 @@ fn submit<const N: usize>(shards: &Shards, partitions: [i32; N], value: &[u8]) -
         checked: None,
         provided: AppendCondition::Nothing,
     });
-    match shards.submit_append(items.into(), Origin::Client, None) {
+    match shards.submit_append(items.into(), Origin::Client, None, None) {
         Ok(Submitted::Queued(append)) => append,
         _ => panic!("no room"),
     }

@@ -13,6 +13,7 @@ use super::commit_wait::WaitingRequest;
 use super::state::{Worker, finish_operation};
 use crate::log::{AppendInfo, LogError, Offsets};
 use crate::shard::partition::waiters::Waiter;
+use crate::shard::shared::burst::Burst;
 use crate::shard::shared::requests::{AppendItem, AppendReply, Appended, not_here_error};
 
 /// Bytes, and appends, at which the staged ones are written before more are accepted. Bounds the wait of the first.
@@ -26,6 +27,8 @@ const MAX_SYNC_WAIT: Duration = Duration::from_secs(120);
 #[derive(Default)]
 pub(in crate::shard) struct StagedAppends {
     appends: Vec<StagedRequest>,
+    /// The bursts of the appends, without repetitions in a row.
+    bursts: Vec<Option<Burst>>,
     bytes: usize,
 }
 
@@ -50,6 +53,7 @@ impl Worker {
         mut items: Vec<AppendItem>,
         origin: Origin,
         commit_within: Option<Duration>,
+        burst: Option<Burst>,
         reply: AppendReply,
     ) {
         let now = now_ms();
@@ -75,7 +79,11 @@ impl Worker {
 
         self.trim_scratch();
         self.unwritten.appends.push(StagedRequest { items, results, commit_within, reply });
-        let StagedAppends { appends, bytes } = &self.unwritten;
+        if self.unwritten.bursts.last() != Some(&burst) {
+            self.unwritten.bursts.push(burst);
+        }
+
+        let StagedAppends { appends, bytes, .. } = &self.unwritten;
         if *bytes >= ENOUGH_BYTES || appends.len() >= ENOUGH_APPENDS {
             self.write_staged();
         }
@@ -112,7 +120,14 @@ impl Worker {
 
         // The empty vector keeps its capacity for the next appends.
         self.unwritten.appends = appends;
+
+        // The shares end only after the waiting fetches have these records.
+        if let [only] = &mut self.unwritten.bursts[..] {
+            self.written_burst = only.take();
+        }
         self.wake_waiters();
+        self.written_burst = None;
+        self.unwritten.bursts.clear();
     }
 
     /// Writes a staged append, and returns its result. The first call for a partition writes all of its staged batches.

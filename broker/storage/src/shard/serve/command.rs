@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 use crate::log::{FlushJob, FlushTicket, LoadOptions, Log, LogError, LogSummary, WriteBack};
 use crate::shard::partition::Partition;
+use crate::shard::shared::burst::Burst;
 use crate::shard::shared::requests::{
     AppendItem, AppendReply, LogCheckpoint, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries,
 };
@@ -29,6 +30,7 @@ pub(in crate::shard) enum Command {
         origin: Origin,
         /// answer once the whole ISR has them (acks=all), or after this timeout
         commit_within: Option<Duration>,
+        burst: Option<Burst>,
         reply: AppendReply,
     },
     Read {

@@ -60,7 +60,7 @@ impl Worker {
             let Some(partition) = self.partitions.get_mut(&read.item.partition) else {
                 let found =
                     Found::new(&read.item, Err(not_here_error(&read.item.partition)), false);
-                read.deliver(found, &mut self.ready_fetches);
+                read.deliver(found, None, &mut self.ready_fetches);
                 continue;
             };
 
@@ -83,7 +83,8 @@ impl Worker {
 
             let is_idle = partition.is_idle(&read.item, &result);
             let found = Found::new(&read.item, result, is_idle);
-            if read.deliver(found, &mut self.ready_fetches) {
+            let burst = self.written_burst.as_ref().filter(|_| read.item.follower.is_some());
+            if read.deliver(found, burst, &mut self.ready_fetches) {
                 partition.reads.push(read);
             }
         }

@@ -20,6 +20,7 @@ use super::state::{InlineAccess, Worker};
 use crate::log::{DamageReport, KnownProducers, LogError, Offsets};
 use crate::metrics::WaitMeter;
 use crate::shard::partition::Partition;
+use crate::shard::shared::burst::Burst;
 use crate::shard::shared::cleaner::Cleaner;
 use crate::shard::shared::clock_watch::ClockWatch;
 use crate::shard::shared::context::{IsrEvent, ShardContext};
@@ -103,6 +104,7 @@ impl CoordinatorAppend {
             items: vec![item],
             origin: Origin::Coordinator,
             commit_within: self.commit_within,
+            burst: None,
             reply: AppendReply::Call(self.done),
         }
     }
@@ -351,18 +353,24 @@ impl Shards {
 
     /// Queues records to be appended as leader. Once they are queued, later requests of the caller
     /// come after them in each partition. With a time to commit in, they are answered once all replicas that are in
-    /// sync have them, or after that time (acks=all).
+    /// sync have them, or after that time (acks=all). Without a `burst`, the parts for several shards form one of their own.
     pub fn submit_append(
         &self,
         items: Vec<AppendItem>,
         origin: Origin,
         commit_within: Option<Duration>,
+        burst: Option<Burst>,
     ) -> Result<Submitted, ShardGone> {
         let mut commands = Vec::new();
-        let mut submit = |shard: usize, items| {
+        let mut submit = |shard: usize, items, burst| {
             let (reply, answer) = oneshot::channel();
-            let command =
-                Command::Append { items, origin, commit_within, reply: AppendReply::Task(reply) };
+            let command = Command::Append {
+                items,
+                origin,
+                commit_within,
+                burst,
+                reply: AppendReply::Task(reply),
+            };
             match self.senders[shard].try_send(command) {
                 Ok(()) => {}
                 Err(TrySendError::Full(command)) => commands.push((shard, command)),
@@ -372,11 +380,13 @@ impl Shards {
         };
 
         let pending = PendingAppend(if let [only] = &items[..] {
-            AppendParts::OneShard(submit(self.shard_index(&only.partition), items)?)
+            AppendParts::OneShard(submit(self.shard_index(&only.partition), items, burst)?)
         } else {
             let count = items.len();
             let parts = self.split_by_shard(items, |i| &i.partition).into_iter();
-            let parts = parts.map(|(shard, at, items)| Ok((at, submit(shard, items)?)));
+            let burst = burst.or_else(|| (parts.len() > 1).then(Burst::default));
+            let parts =
+                parts.map(|(shard, at, items)| Ok((at, submit(shard, items, burst.clone())?)));
             AppendParts::Several(count, parts.collect::<Result<_, _>>()?)
         });
 
@@ -393,7 +403,7 @@ impl Shards {
         items: Vec<AppendItem>,
         origin: Origin,
     ) -> Result<Vec<Appended>, ShardGone> {
-        let pending = match self.submit_append(items, origin, None)? {
+        let pending = match self.submit_append(items, origin, None, None)? {
             Submitted::Queued(pending) => pending,
             Submitted::Full(full) => full.wait_and_submit(self).await?,
         };
@@ -513,6 +523,7 @@ impl Shards {
             items: vec![item],
             origin: Origin::Coordinator,
             commit_within: Some(commit_within),
+            burst: None,
             reply: AppendReply::Call(done),
         };
         sender.try_send(append).is_ok()

@@ -15,6 +15,7 @@ use super::command::{Command, DiskTask, FlushTask};
 use super::commit_wait::{FinishedAppend, WaitingAppends};
 use crate::log::{Log, LogError, NotCached};
 use crate::shard::partition::Partition;
+use crate::shard::shared::burst::Burst;
 use crate::shard::shared::context::ShardContext;
 use crate::shard::shared::events::{Event, STEP_BYTES};
 use crate::shard::shared::requests::{Tries, not_here_error};
@@ -41,6 +42,8 @@ pub(in crate::shard) struct Worker {
     pub(in crate::shard) first_try: Tries,
     pub(in crate::shard) scratch: Vec<u8>,
     pub(in crate::shard) unwritten: StagedAppends,
+    /// While the waiting fetches get the records of a write, this is the burst that all of them belong to.
+    pub(in crate::shard) written_burst: Option<Burst>,
     pub(in crate::shard) flusher: std_mpsc::Sender<DiskTask>,
     pub(in crate::shard) own: mpsc::WeakSender<Command>,
     pub(in crate::shard) events: std_mpsc::Sender<Event>,
@@ -75,6 +78,7 @@ impl Worker {
             first_try: Tries::default(),
             scratch: Vec::new(),
             unwritten: StagedAppends::default(),
+            written_burst: None,
             flusher,
             own,
             events,

@@ -1,5 +1,6 @@
 //! The lowest floor: requests, settings, the log directories, and the state that shards and background threads share.
 
+pub(super) mod burst;
 pub(super) mod cleaner;
 pub(super) mod clock_watch;
 pub(super) mod context;

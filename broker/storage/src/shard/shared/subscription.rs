@@ -15,6 +15,7 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use tokio::time::{Sleep, sleep};
 
+use super::burst::{Burst, Hold};
 use super::requests::{ReadItem, ShardGone};
 use crate::log::{Gauge, LogError, ReadPlan};
 
@@ -94,13 +95,23 @@ struct OpenRound {
     is_satisfied: bool,
     /// shards that have not read their part of the request yet
     pending_shards: usize,
+    hold: Hold,
     is_shard_gone: bool,
     waker: Option<Waker>,
 }
 
 impl OpenRound {
     fn is_ready(&self) -> bool {
-        self.is_shard_gone || self.is_satisfied && self.pending_shards == 0
+        self.is_shard_gone || !self.wants_more() && self.pending_shards == 0
+    }
+
+    fn wants_more(&self) -> bool {
+        !self.is_satisfied || self.hold.is_active()
+    }
+
+    fn stop_waiting(&mut self) {
+        self.is_satisfied = true;
+        self.hold = Hold::default();
     }
 
     fn waker_if_ready(&mut self) -> Option<Waker> {
@@ -131,6 +142,13 @@ impl Subscription {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn wake_if_ready(&self) {
+        let waker = self.lock().round.as_mut().and_then(OpenRound::waker_if_ready);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+    }
+
     /// Begins the round of a request, and ends the standing reads of the slots in `cancelled`. Also returns the slots that
     /// changed since the previous round. A previous round that is still open ends without results.
     pub fn begin_round(
@@ -151,6 +169,7 @@ impl Subscription {
             min_bytes: usize::MAX,
             is_satisfied: false,
             pending_shards: 0,
+            hold: Hold::default(),
             is_shard_gone: false,
             waker: None,
         });
@@ -235,7 +254,7 @@ impl Round {
     /// Stops waiting for more records.
     pub fn expire(&self) {
         if let Some(round) = self.subscription.lock().round(self.number) {
-            round.is_satisfied = true;
+            round.stop_waiting();
         }
     }
 
@@ -357,8 +376,13 @@ impl StandingRead {
     }
 
     /// Hands a result to the waiting request, and adds its waker to `ready` if it can be answered now. Returns whether this
-    /// read continues.
-    pub(in crate::shard) fn deliver(&mut self, found: Found, ready: &mut Vec<Waker>) -> bool {
+    /// read continues. The request waits for the end of a `burst` whose records satisfy it.
+    pub(in crate::shard) fn deliver(
+        &mut self,
+        found: Found,
+        burst: Option<&Burst>,
+        ready: &mut Vec<Waker>,
+    ) -> bool {
         let Some(subscription) = self.subscription.upgrade() else {
             return false;
         };
@@ -371,8 +395,11 @@ impl StandingRead {
         let State { slots, round, .. } = &mut *state;
         let Some(round) = round else { return false };
         self.is_idle = found.is_idle;
+        let former_bytes = round.bytes;
         round.bytes += found.bytes();
-        round.is_satisfied |= found.is_urgent();
+        if found.is_urgent() {
+            round.stop_waiting();
+        }
 
         let position = &mut slots[self.slot].position;
         match round.found.get_mut(*position) {
@@ -385,11 +412,20 @@ impl StandingRead {
             }
         }
 
+        if round.bytes > former_bytes && round.bytes >= round.min_bytes {
+            match burst {
+                Some(burst) if !round.is_satisfied => {
+                    round.hold = burst.hold(self.subscription.clone())
+                }
+                Some(burst) if round.hold.is_of(burst) => {}
+                _ => round.stop_waiting(),
+            }
+        }
         round.is_satisfied |= round.bytes >= round.min_bytes;
         ready.extend(round.waker_if_ready());
 
         // the next request reads a partition that is not idle in any case
-        self.is_idle || !round.is_satisfied
+        self.is_idle || round.wants_more()
     }
 
     /// Has the waiting request answered with the results that it has.
@@ -397,7 +433,7 @@ impl StandingRead {
         let subscription = self.subscription.upgrade()?;
         let mut state = subscription.lock();
         let round = state.round.as_mut()?;
-        round.is_satisfied = true;
+        round.stop_waiting();
         round.waker_if_ready()
     }
 }

@@ -212,7 +212,7 @@ async fn append(coordinators: &Coordinators, items: Vec<AppendItem>) -> Vec<Appe
 
     let within = Some(commit_timeout(coordinators));
     let shards = &coordinators.shards;
-    let pending = match shards.submit_append(items, Origin::Coordinator, within) {
+    let pending = match shards.submit_append(items, Origin::Coordinator, within, None) {
         Ok(Submitted::Queued(pending)) => Ok(pending),
         Ok(Submitted::Full(full)) => full.wait_and_submit(shards).await,
         Err(gone) => Err(gone),

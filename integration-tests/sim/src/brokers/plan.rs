@@ -284,9 +284,9 @@ impl Plan {
         self.session_ms.unwrap_or(self.default_session_ms)
     }
 
-    /// Returns whether a run of a broker announces the search for retries.
+    /// Returns whether a run of a broker announces the search for retries. Without pipelining, nothing reads that.
     pub(super) fn announces(&self, node: usize, life: u64) -> bool {
-        node > 0 || life > self.older_runs
+        self.max_in_flight > 1 && (node > 0 || life > self.older_runs)
     }
 
     /// `log.flush.before.ack`

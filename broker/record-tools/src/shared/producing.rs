@@ -76,7 +76,7 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         max_block: time("max.block.ms", base.max_block)?,
         delivery_timeout: time("delivery.timeout.ms", base.delivery_timeout)?,
         batch_size: set.parse_value("batch.size")?.unwrap_or(base.batch_size),
-        max_request_size: set.parse_value("max.request.size")?.unwrap_or(base.max_request_size),
+        max_request_size: set.parse_value("max.request.size")?,
         buffer_memory: set.parse_value("buffer.memory")?.unwrap_or(base.buffer_memory),
         retries: set.parse_value("retries")?.unwrap_or(base.retries),
         idempotence: idempotence.unwrap_or(acks == -1),

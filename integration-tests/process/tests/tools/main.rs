@@ -22,6 +22,7 @@ mod long_runs;
 mod new_groups;
 mod partitioners;
 mod placement;
+mod producer_limits;
 mod status_page;
 mod unknown_topics;
 mod why;

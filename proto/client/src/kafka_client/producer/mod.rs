@@ -72,6 +72,8 @@ pub struct Producer {
     /// id and epoch, once asked for
     identity: Option<(i64, i16)>,
     links: BTreeMap<i32, Link>,
+    /// for each leader, the partition with which its next request begins. It outlasts a link.
+    first_partitions: BTreeMap<i32, usize>,
     running: JoinSet<Event>,
     /// whether a task asks for an identity, or adds partitions to the transaction
     is_preparing: bool,
@@ -106,6 +108,7 @@ impl Producer {
             buffered: 0,
             identity: (!is_idempotent).then_some((-1, -1)),
             links: BTreeMap::new(),
+            first_partitions: BTreeMap::new(),
             running: JoinSet::new(),
             is_preparing: false,
             results: Vec::new(),
@@ -168,8 +171,7 @@ impl Producer {
 
     async fn prepare_for(&mut self, record: &ProducerRecord) -> Result<(), DeliveryError> {
         let size = record.size() + V2_OVERHEAD;
-        let limit = self.options.max_request_size;
-        if size > limit {
+        if let Some(limit) = self.options.max_request_size.filter(|limit| size > *limit) {
             let reason =
                 format!("The message takes {size} bytes, and max.request.size is {limit}.");
             return Err(DeliveryError::Explained(reason));

@@ -17,8 +17,8 @@ pub struct ProducerOptions {
     pub retries: u32,
     pub backoff: Backoff,
     pub metadata_max_age: Duration,
-    /// limits each record
-    pub max_request_size: usize,
+    /// limits each record and each request. Without it a record may have any size, and a request has Java's default limit.
+    pub max_request_size: Option<usize>,
     pub request_timeout: Duration,
     pub delivery_timeout: Duration,
     pub max_block: Duration,
@@ -36,7 +36,7 @@ impl Default for ProducerOptions {
             retries: u32::MAX,
             backoff: Backoff::default(),
             metadata_max_age: Duration::from_secs(300),
-            max_request_size: usize::MAX,
+            max_request_size: None,
             request_timeout: Duration::from_secs(30),
             delivery_timeout: Duration::from_secs(120),
             max_block: Duration::from_secs(60),

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use proto::records::{BatchOptions, RecordsError};
+use proto::records::{BatchOptions, RecordsError, V2_OVERHEAD};
 use tokio::time::Instant;
 
 use super::outcome::Outcome;
@@ -70,6 +70,11 @@ impl Queue {
     /// Whether the first batch may be sent now.
     pub(super) fn is_ready(&self, now: Instant) -> bool {
         !self.is_in_flight && !self.batches.is_empty() && self.retry_at.is_none_or(|at| now >= at)
+    }
+
+    /// Estimates the bytes of the first batch before its compression.
+    pub(super) fn first_batch_size(&self) -> usize {
+        self.batches.front().map_or(0, |batch| batch.bytes + V2_OVERHEAD)
     }
 
     fn is_idempotent(&self) -> bool {

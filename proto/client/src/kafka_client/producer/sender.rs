@@ -1,7 +1,8 @@
 //! Exchanges a producer's batches with their leaders (Java: `Sender`). Each wait for a broker is a task of its own.
 //!
 //! A leader has one request in flight, where Java's producer allows five. On a narrow link, further requests would only fill its
-//! queue, until they time out and are stored twice.
+//! queue, until they time out and are stored twice. For the same reason a request stays within `max.request.size`, and the
+//! leader's partitions take turns.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +17,9 @@ use super::{DeliveryError, Producer, ProducerRecord, TICK};
 use crate::kafka_client::reports::REPORT_AFTER;
 use crate::kafka_client::transactions::TransactionError;
 use crate::kafka_client::{CallError, Cluster, Connection, Target};
+
+/// Java's default of `max.request.size`.
+const DEFAULT_MAX_REQUEST_BYTES: usize = 1 << 20;
 
 pub(super) enum Event {
     Connected(i32, Result<Connection, CallError>),
@@ -174,24 +178,50 @@ impl Producer {
         }
     }
 
-    fn send_request(&mut self, leader: i32, mut connection: Connection, partitions: Vec<usize>) {
-        let Some(identity) = self.identity else { return };
-        let version = connection.version_of::<ProduceRequest>().unwrap_or(0);
-        let mut partition_data = Vec::new();
+    /// Takes the batches for one request from these ascending partitions, and counts them as in flight.
+    fn take_batches(
+        &mut self,
+        leader: i32,
+        version: i16,
+        mut partitions: Vec<usize>,
+    ) -> Vec<PartitionProduceData> {
+        let Some(identity) = self.identity else { return Vec::new() };
+
+        let first = self.first_partitions.get(&leader).copied().unwrap_or(0);
+        let passed = partitions.partition_point(|at| *at < first);
+        partitions.rotate_left(passed);
+
+        let mut room = self.options.max_request_size.unwrap_or(DEFAULT_MAX_REQUEST_BYTES);
+        let mut batches = Vec::new();
         for at in partitions {
+            // A batch above the limit leaves alone, or it would never leave.
+            if self.queues[at].first_batch_size() > room && !batches.is_empty() {
+                self.first_partitions.insert(leader, at);
+                break;
+            }
             if !self.queues[at].prepare_sequence(identity) {
                 self.identity = None;
                 continue;
             }
+
             match self.queues[at].send(version, &self.options) {
-                Ok(bytes) => partition_data.push(PartitionProduceData {
-                    index: at as i32,
-                    records: Records::Bytes(bytes),
-                    ..Default::default()
-                }),
+                Ok(bytes) => {
+                    room = room.saturating_sub(bytes.len());
+                    batches.push(PartitionProduceData {
+                        index: at as i32,
+                        records: Records::Bytes(bytes),
+                        ..Default::default()
+                    });
+                }
                 Err(error) => drop(self.give_up(at, &DeliveryError::Explained(error.to_string()))),
             }
         }
+        batches
+    }
+
+    fn send_request(&mut self, leader: i32, mut connection: Connection, partitions: Vec<usize>) {
+        let version = connection.version_of::<ProduceRequest>().unwrap_or(0);
+        let partition_data = self.take_batches(leader, version, partitions);
         if partition_data.is_empty() {
             return;
         }
@@ -268,4 +298,58 @@ async fn ask_for_identity(cluster: &Cluster) -> Option<(i64, i16)> {
     }
     sleep(cluster.backoff.max).await;
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kafka_client::Options;
+    use crate::kafka_client::producer::ProducerOptions;
+    use crate::kafka_client::producer::queue::Queue;
+
+    /// Returns a producer whose partitions each have ten batches with a value of the given size. Two of 1,000 bytes fill a request.
+    fn producer_with(sizes: &[usize]) -> Producer {
+        let options = ProducerOptions {
+            max_request_size: Some(2500),
+            idempotence: false,
+            ..Default::default()
+        };
+        let cluster = Cluster::new(Vec::new(), Options::default());
+        let mut producer = Producer::new(&cluster, "t", options, 0);
+        for size in sizes {
+            let record =
+                ProducerRecord { value: Some(vec![0; *size].into()), ..Default::default() };
+            let mut queue = Queue::new(false);
+            (0..10).for_each(|_| queue.push(record.clone(), 0, Instant::now()));
+            producer.buffered += queue.memory;
+            producer.queues.push(queue);
+        }
+        producer
+    }
+
+    /// Returns the partitions of the leader's next request, which succeeds.
+    fn exchange(producer: &mut Producer, leader: i32, ready: &[usize]) -> Vec<usize> {
+        let batches = producer.take_batches(leader, 9, ready.to_vec());
+        let sent: Vec<usize> = batches.iter().map(|batch| batch.index as usize).collect();
+        sent.iter().for_each(|at| producer.on_outcome(leader, *at, Outcome::Done(0)));
+        sent
+    }
+
+    #[test]
+    fn partitions_of_each_leader_take_turns() {
+        let mut producer = producer_with(&[1000; 8]);
+        for (of_first, of_second) in [([0, 2], [1, 3]), ([4, 6], [5, 1]), ([7, 0], [3, 5])] {
+            assert_eq!(exchange(&mut producer, 1, &[0, 2, 4, 6, 7]), of_first);
+            assert_eq!(exchange(&mut producer, 2, &[1, 3, 5]), of_second);
+            producer.drop_link(1);
+        }
+    }
+
+    #[test]
+    fn batch_above_the_limit_gets_a_request_of_its_own() {
+        let mut producer = producer_with(&[10, 5000, 10]);
+        for expected in [&[0][..], &[1], &[2, 0], &[1]] {
+            assert_eq!(exchange(&mut producer, 1, &[0, 1, 2]), expected);
+        }
+    }
 }

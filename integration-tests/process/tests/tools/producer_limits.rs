@@ -1,0 +1,64 @@
+//! The limits of the tools' producer: the size of a request, and the memory for records that wait.
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
+
+use std::process::Command;
+
+use harness::broker::{BrokerConfig, RawKafka, create_on};
+use harness::proc::{Process, binary, run, wait_until};
+use harness::zk::{ZkConfig, ZkServer};
+use tempfile::TempDir;
+
+/// A broker with the topic `t`.
+struct Scene {
+    config: BrokerConfig,
+    _broker: Process,
+    _zookeeper: ZkServer,
+    _dir: TempDir,
+}
+
+impl Scene {
+    fn new(partitions: usize, settings: &[&str]) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+        let config =
+            BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), settings);
+        let broker = config.start();
+
+        let mut client = RawKafka::connect(config.addr()).unwrap();
+        let request = create_on("t", vec![vec![0]; partitions]);
+        wait_until("the topic", || {
+            client.call(5, &request).unwrap().topics[0].error_code.is_none()
+        });
+        client.await_leaders("t");
+        Self { config, _broker: broker, _zookeeper: zookeeper, _dir: dir }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(binary("kafka-tools"));
+        command.args(line.split_whitespace());
+        command.args(["--topic", "t", "--bootstrap-server", &self.config.bootstrap()]);
+        command
+    }
+
+    fn count_records(&self) -> usize {
+        let ends = run(self.command("kafka-get-offsets"), b"").success();
+        ends.lines().map(|line| line.rsplit(':').next().unwrap().parse::<usize>().unwrap()).sum()
+    }
+}
+
+/// The broker closes a connection whose request is much larger than the producer's limit.
+#[test]
+fn file_for_many_partitions_arrives_in_requests_of_limited_size() {
+    const LINES: usize = 3000;
+
+    let lines: String = (0..LINES).map(|key| format!("{key}\t{:1000}\n", "")).collect();
+    for (option, limit) in [("", 1 << 20), ("--producer-property max.request.size=50000", 50_000)] {
+        let scene = Scene::new(100, &[&format!("socket.request.max.bytes={}", limit + 2000)]);
+        let producer = format!(
+            "kafka-console-producer --property parse.key=true --batch-size 40000 --request-timeout-ms 600000 \
+             --message-send-max-retries 0 {option}"
+        );
+        run(scene.command(&producer), lines.as_bytes()).success();
+        assert_eq!(scene.count_records(), LINES, "{option}");
+    }
+}

@@ -23,8 +23,8 @@ use tokio::sync::mpsc;
 use super::settings::Settings;
 use crate::errors::Failure;
 
-/// Records that may wait between the thread and the producer.
-const MAX_QUEUED_RECORDS: usize = 4096;
+/// The memory of the records that the thread makes at a time. They wait for each other, and that counts as their latency.
+const MAX_PORTION_BYTES: usize = 256 << 10;
 
 /// Java's `ProducerConfig` from settings.
 pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Failure> {
@@ -186,27 +186,53 @@ impl Pace {
     }
 }
 
-/// Makes records on a thread, at that pace, until `next` returns `None`.
+/// The records of a thread. It makes a portion only on request, so none waits outside `buffer.memory`. The exception is the
+/// last one of a portion, for which the producer may have to make room, as for the record in Java's `send`.
+pub(crate) struct MadeRecords {
+    /// the memory that the next portion may take
+    requests: mpsc::UnboundedSender<usize>,
+    portions: mpsc::Receiver<Vec<ProducerRecord>>,
+}
+
+impl MadeRecords {
+    /// Waits for a portion while the producer works. Returns `None` after the last one.
+    async fn next_portion(
+        &mut self,
+        producer: &mut Producer,
+        tell: &mut impl FnMut(Sent),
+    ) -> Option<Vec<ProducerRecord>> {
+        self.requests.send(producer.free_memory().min(MAX_PORTION_BYTES)).ok()?;
+        receive(producer, &mut self.portions, tell).await?.pop()
+    }
+}
+
+/// Makes records on a thread, at that pace, until `next` returns `None`. It must then return `None` for good.
 pub(crate) fn make_records(
     pace: Pace,
     mut next: impl FnMut(u64) -> Option<ProducerRecord> + Send + 'static,
-) -> mpsc::Receiver<ProducerRecord> {
-    let (sender, receiver) = mpsc::channel(MAX_QUEUED_RECORDS);
+) -> MadeRecords {
+    let (requests, mut rooms) = mpsc::unbounded_channel::<usize>();
+    let (sender, portions) = mpsc::channel(1);
     std::thread::spawn(move || {
-        for number in 0.. {
-            let wait = pace.wait(number);
-            if !wait.is_zero() {
-                std::thread::sleep(wait);
+        let mut number = 0;
+        while let Some(mut room) = rooms.blocking_recv() {
+            std::thread::sleep(pace.wait(number));
+
+            let mut portion = Vec::new();
+            while let Some(record) = next(number) {
+                number += 1;
+                room = room.saturating_sub(record.memory());
+                portion.push(record);
+                if room == 0 || !pace.wait(number).is_zero() {
+                    break;
+                }
             }
-            let Some(record) = next(number) else {
-                return;
-            };
-            if sender.blocking_send(record).is_err() {
+            if portion.is_empty() || sender.blocking_send(portion).is_err() {
                 return;
             }
         }
     });
-    receiver
+    MadeRecords { requests, portions }
 }
 
 /// Waits for further input while the producer works. Returns `None` at the end of the input.
@@ -216,6 +242,7 @@ pub(crate) async fn receive<T>(
     tell: &mut impl FnMut(Sent),
 ) -> Option<Vec<T>> {
     let mut arrived = Vec::new();
+    let limit = input.max_capacity();
     // An input that is always ready must leave the connections their turn.
     tokio::task::yield_now().await;
     loop {
@@ -224,7 +251,7 @@ pub(crate) async fn receive<T>(
         tokio::select! {
             biased;
             () = producer.advance() => {}
-            count = input.recv_many(&mut arrived, MAX_QUEUED_RECORDS), if wants_more => return (count > 0).then_some(arrived),
+            count = input.recv_many(&mut arrived, limit), if wants_more => return (count > 0).then_some(arrived),
         }
     }
 }
@@ -232,10 +259,10 @@ pub(crate) async fn receive<T>(
 /// Sends records as they come: those that arrive while others are under way go together.
 pub(crate) async fn send_all(
     producer: &mut Producer,
-    records: &mut mpsc::Receiver<ProducerRecord>,
+    records: &mut MadeRecords,
     mut tell: impl FnMut(Sent),
 ) {
-    while let Some(arrived) = receive(producer, records, &mut tell).await {
+    while let Some(arrived) = records.next_portion(producer, &mut tell).await {
         for record in arrived {
             send(producer, record, &mut tell).await;
         }
@@ -247,12 +274,12 @@ pub(crate) async fn send_all(
 /// committed.
 pub(crate) async fn send_in_transactions(
     producer: &mut Producer,
-    records: &mut mpsc::Receiver<ProducerRecord>,
+    records: &mut MadeRecords,
     duration: Duration,
     mut tell: impl FnMut(Sent),
 ) -> Result<(), Failure> {
     let mut open: Option<Instant> = None;
-    while let Some(arrived) = receive(producer, records, &mut tell).await {
+    while let Some(arrived) = records.next_portion(producer, &mut tell).await {
         for record in arrived {
             let begun = *open.get_or_insert_with(Instant::now);
             send(producer, record, &mut tell).await;
@@ -286,5 +313,31 @@ pub(crate) async fn flush(producer: &mut Producer, tell: &mut impl FnMut(Sent)) 
     while !producer.is_idle() {
         producer.advance().await;
         producer.take_results().into_iter().for_each(&mut *tell);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn portion_ends_with_the_record_that_fills_the_room() {
+        let record = ProducerRecord { value: Some(vec![0; 1000].into()), ..Default::default() };
+        let size = record.memory();
+        let mut made =
+            make_records(Pace::new(-1.0), move |number| (number < 9).then(|| record.clone()));
+
+        let counts = [0, size * 3, size * 2 + 1, usize::MAX, usize::MAX].map(|room| {
+            made.requests.send(room).unwrap();
+            made.portions.blocking_recv().map(|portion| portion.len())
+        });
+        assert_eq!(counts, [Some(1), Some(3), Some(3), Some(2), None]);
+    }
+
+    #[test]
+    fn record_does_not_wait_for_the_next_one_that_is_due_later() {
+        let mut made = make_records(Pace::new(0.001), |_| Some(ProducerRecord::default()));
+        made.requests.send(MAX_PORTION_BYTES).unwrap();
+        assert_eq!(made.portions.blocking_recv().unwrap().len(), 1);
     }
 }

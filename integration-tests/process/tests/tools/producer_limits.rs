@@ -6,14 +6,15 @@ use std::process::Command;
 use harness::broker::{BrokerConfig, RawKafka, create_on};
 use harness::proc::{Process, binary, run, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
+use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 /// A broker with the topic `t`.
 struct Scene {
     config: BrokerConfig,
-    _broker: Process,
+    broker: Process,
     _zookeeper: ZkServer,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 impl Scene {
@@ -30,7 +31,7 @@ impl Scene {
             client.call(5, &request).unwrap().topics[0].error_code.is_none()
         });
         client.await_leaders("t");
-        Self { config, _broker: broker, _zookeeper: zookeeper, _dir: dir }
+        Self { config, broker, _zookeeper: zookeeper, dir }
     }
 
     fn command(&self, line: &str) -> Command {
@@ -61,4 +62,23 @@ fn file_for_many_partitions_arrives_in_requests_of_limited_size() {
         run(scene.command(&producer), lines.as_bytes()).success();
         assert_eq!(scene.count_records(), LINES, "{option}");
     }
+}
+
+/// The broker hangs, so the producer's buffer stays full.
+#[test]
+fn load_that_waits_for_room_makes_no_records_ahead() {
+    const MAX_RESIDENT_KB: u64 = 60_000;
+
+    let scene = Scene::new(1, &[]);
+    let line = "kafka-producer-perf-test --num-records 100000 --record-size 1000000 --throughput 50 \
+                --producer-props buffer.memory=4000000 max.block.ms=500 delivery.timeout.ms=600000";
+    let mut load = Process::spawn("load", scene.command(line), &scene.dir.path().join("load"));
+    wait_until("the first record", || scene.count_records() > 0);
+
+    scene.broker.signal(Signal::SIGSTOP);
+    wait_until("ten records without room", || {
+        load.assert_running();
+        assert!(load.resident_kb() < MAX_RESIDENT_KB, "{} KB", load.resident_kb());
+        load.log().matches("buffer.memory has had no room").count() >= 10
+    });
 }

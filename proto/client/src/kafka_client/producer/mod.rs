@@ -149,6 +149,11 @@ impl Producer {
         self.buffered == 0
     }
 
+    /// Returns the part of `buffer.memory` that no record takes.
+    pub fn free_memory(&self) -> usize {
+        self.options.buffer_memory.saturating_sub(self.buffered)
+    }
+
     /// Whether further records would only take memory. The caller should wait for [`Self::advance`] then.
     pub fn is_saturated(&self) -> bool {
         let progresses =

@@ -14,7 +14,7 @@ pub struct ProducerRecord {
 
 impl ProducerRecord {
     /// The bytes that it takes of `buffer.memory`.
-    pub(super) fn memory(&self) -> usize {
+    pub fn memory(&self) -> usize {
         self.size() + size_of::<Self>()
     }
 

@@ -23,7 +23,9 @@ use broker_common::patterns;
 use kafka_record_tools::errors::Failure;
 use kafka_record_tools::errors::format_exception;
 use kafka_record_tools::shared::listing::list_all_groups;
-use kafka_record_tools::shared::options::{AdminClient, Tool, parse, split_list};
+use kafka_record_tools::shared::options::{
+    AdminClient, Tool, on_standard_error, parse, split_list,
+};
 use proto::kafka::messages::describe_groups::DescribedGroup;
 use proto::kafka::messages::list_groups::ListedGroup;
 use proto::kafka::{ErrorCode, Str};
@@ -42,6 +44,19 @@ const TOOL: Tool = Tool {
         0
     },
 };
+
+/// The early end of a command.
+enum Stop {
+    /// The arguments do not fit the group (Java: `IllegalArgumentException`).
+    Mistake(String),
+    Failed(Failure),
+}
+
+impl<E: Into<Failure>> From<E> for Stop {
+    fn from(error: E) -> Self {
+        Self::Failed(error.into())
+    }
+}
 
 pub async fn run(args: Vec<String>) -> i32 {
     let options: Options = match parse(&TOOL, args) {
@@ -67,11 +82,15 @@ pub async fn run(args: Vec<String>) -> i32 {
         }
     };
 
-    if let Err(failure) = execute(&options, action, &filters).await {
-        // Java's tool ends with 0 here, and scripts may have come to rely on it.
-        print_failure(&failure.0);
+    match execute(&options, action, &filters).await {
+        Ok(()) => 0,
+        Err(Stop::Mistake(message)) => on_standard_error(&message),
+        Err(Stop::Failed(failure)) => {
+            // Java's tool ends with 0 here, and scripts may have come to rely on it.
+            print_failure(&failure.0);
+            0
+        }
     }
-    0
 }
 
 /// Prints whether a broker would accept the pattern. As in Java, an invalid pattern is not a failure of the tool.
@@ -105,19 +124,20 @@ async fn run_old(options: &Options, hosts: &str) -> i32 {
     0
 }
 
-async fn execute(options: &Options, action: Action, filters: &Filters) -> Result<(), Failure> {
+async fn execute(options: &Options, action: Action, filters: &Filters) -> Result<(), Stop> {
     let timeout = Duration::from_millis(options.timeout.unwrap_or(5000));
     let servers = &options.bootstrap_server;
     let config = &options.command_config;
     let client = AdminClient::new(servers.as_deref(), config.as_deref(), timeout)?;
     let cluster = client.connect().await?;
     match action {
-        Action::List => list(&cluster, options, filters).await,
-        Action::Describe => describe(&cluster, options).await,
-        Action::Delete => delete(&cluster, options).await,
-        Action::ResetOffsets => reset::run(&cluster, options).await,
-        Action::DeleteOffsets => delete_offsets(&cluster, options).await,
+        Action::List => list(&cluster, options, filters).await?,
+        Action::Describe => describe(&cluster, options).await?,
+        Action::Delete => delete(&cluster, options).await?,
+        Action::ResetOffsets => reset::run(&cluster, options).await?,
+        Action::DeleteOffsets => delete_offsets(&cluster, options).await?,
     }
+    Ok(())
 }
 
 fn print_failure(why: &str) {

@@ -12,9 +12,9 @@ use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 use super::options::{Options, parse_topic_argument};
 use super::plan::{Offsets, format_csv, read_plan};
 use super::time::{duration_ms, parse_date_time};
-use super::{print_error, selected_groups};
+use super::{Stop, print_error, selected_groups};
 
-pub(super) async fn run(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
+pub(super) async fn run(cluster: &Cluster, options: &Options) -> Result<(), Stop> {
     let plan = match &options.from_file {
         Some(path) => Some(read_plan(path, &options.group)?),
         None => None,
@@ -118,14 +118,10 @@ pub(super) async fn named_partitions(
     Ok(partitions)
 }
 
-async fn plan_offsets(
-    cluster: &Cluster,
-    options: &Options,
-    group: &str,
-) -> Result<Offsets, Failure> {
+async fn plan_offsets(cluster: &Cluster, options: &Options, group: &str) -> Result<Offsets, Stop> {
     let scope = selected_partitions(cluster, options, group).await?;
     if let Some(to) = options.to_offset {
-        return clamp_to_log(cluster, scope.into_iter().map(|p| (p, to)).collect()).await;
+        return Ok(clamp_to_log(cluster, scope.into_iter().map(|p| (p, to)).collect()).await?);
     }
     if options.to_earliest {
         return Ok(cluster.offsets_at(&scope, EARLIEST).await?);
@@ -134,12 +130,12 @@ async fn plan_offsets(
         return Ok(cluster.offsets_at(&scope, LATEST).await?);
     }
     if let Some(text) = &options.to_datetime {
-        return offsets_at_time(cluster, &scope, parse_date_time(text)?).await;
+        return Ok(offsets_at_time(cluster, &scope, parse_date_time(text)?).await?);
     }
 
     if let Some(text) = &options.by_duration {
         let now = proto_runtime::process::clock::now_ms();
-        return offsets_at_time(cluster, &scope, now.saturating_sub(duration_ms(text)?)).await;
+        return Ok(offsets_at_time(cluster, &scope, now.saturating_sub(duration_ms(text)?)).await?);
     }
 
     let committed = cluster.stored_offsets(group).await?;
@@ -147,7 +143,7 @@ async fn plan_offsets(
         let mut wanted = Offsets::new();
         for partition in scope {
             let Some(current) = committed.get(&partition).filter(|offset| **offset >= 0) else {
-                return Err(Failure::new(format!(
+                return Err(Stop::Mistake(format!(
                     "Cannot shift offset for partition {}-{} since there is no current committed \
                      offset",
                     partition.0, partition.1
@@ -155,19 +151,19 @@ async fn plan_offsets(
             };
             wanted.insert(partition, current.saturating_add(by));
         }
-        return clamp_to_log(cluster, wanted).await;
+        return Ok(clamp_to_log(cluster, wanted).await?);
     }
 
     // KafkaJS commits a negative offset for a reset. The log's end in its place could skip records.
     for partition in &scope {
         if committed.get(partition).is_some_and(|offset| *offset < 0) {
             let (topic, index) = partition;
-            return Err(Failure::new(format!(
+            return Err(Stop::Failed(Failure(format!(
                 "Expected a valid current offset for topic partition: {topic}-{index}"
-            )));
+            ))));
         }
     }
-    current_offsets(cluster, scope, &committed).await
+    Ok(current_offsets(cluster, scope, &committed).await?)
 }
 
 /// The offsets of `--to-current`. A partition without a committed offset goes to its end.

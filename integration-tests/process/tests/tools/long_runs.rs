@@ -420,3 +420,17 @@ fn partition_with_a_negative_offset_is_described_and_reset() {
     scene.ask(&format!("{reset} --all-topics --to-offset 5"));
     assert_eq!(scene.committed("g"), 5);
 }
+
+#[test]
+fn shift_without_a_committed_offset_fails_and_changes_nothing() {
+    let scene = Scene::new(2);
+    run(scene.command("kafka-console-producer --topic t --property parse.key=true"), b"a\tx\n")
+        .success();
+    let reset = "kafka-consumer-groups --group g --reset-offsets --execute --timeout 600000";
+    scene.ask(&format!("{reset} --topic t:0 --to-offset 1"));
+
+    let shifted = run(scene.command(&format!("{reset} --topic t --shift-by -1")), b"");
+    assert_eq!(shifted.status.code(), Some(1), "{shifted:?}");
+    assert!(shifted.stderr.starts_with("Cannot shift offset for partition t-1"), "{shifted:?}");
+    assert_eq!(scene.committed("g"), 1);
+}

@@ -11,7 +11,7 @@ use broker_common::patterns;
 use clap::{Arg, Command};
 use kafka_record_tools::errors;
 use kafka_record_tools::errors::Failure;
-use kafka_record_tools::shared::listing::list_coordinators;
+use kafka_record_tools::shared::listing::ask_coordinators;
 use kafka_record_tools::shared::listing::print_table;
 use kafka_record_tools::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
@@ -29,6 +29,7 @@ use proto::kafka::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use proto::kafka::{ErrorCode, Str};
+use proto_client::kafka_client::admin::AdminError;
 use proto_client::kafka_client::transactions::{TransactionOptions, Transactions};
 use proto_client::kafka_client::{CallError, Cluster, Connection, Target};
 use proto_runtime::process::clock::now_ms;
@@ -164,23 +165,19 @@ async fn list_transactions(
     cluster: &Cluster,
     request: &ListTransactionsRequest,
 ) -> Result<Vec<(i32, Listed)>, Failure> {
-    let failed =
-        |why: &dyn std::fmt::Display| failure_with_cause("Failed to list transactions", why);
-    let brokers = list_coordinators(cluster, TRANSACTIONS_TOPIC, "transactions")
-        .await
-        .map_err(|e| failed(&e))?;
-    let mut all = Vec::new();
-    for id in brokers {
-        let answer = cluster.call_until(Target::Broker(id), request, |answer| {
-            Some(answer.error_code).filter(|code| *code == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
-        });
-        let answer = answer.await.map_err(|e| failed(&e))?;
-        if answer.error_code.is_some() {
-            return Err(failed(&errors::message(answer.error_code, None)));
-        }
-        all.extend(answer.transaction_states.into_iter().map(|one| (id, one)));
-    }
-    Ok(all)
+    let ask = async |broker: &Connection| {
+        let answer = broker.call(request).await?;
+        answer.error_code.check(None)?;
+        Ok(answer.transaction_states)
+    };
+
+    ask_coordinators(cluster, TRANSACTIONS_TOPIC, "transactions", ask).await.map_err(|error| {
+        let why = match error {
+            AdminError::Call(error) => error.to_string(),
+            AdminError::Refused(refusal) => errors::message(refusal.code, None),
+        };
+        failure_with_cause("Failed to list transactions", why)
+    })
 }
 
 async fn list(cluster: &Cluster, options: &Options) -> Result<(), Failure> {

@@ -10,12 +10,13 @@ use std::time::Duration;
 use broker_common::clock::Clock;
 use broker_common::names::OFFSETS_TOPIC;
 use broker_common::recover_orders::COMMAND;
-use proto::kafka::Str;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsRequest;
 use proto::kafka::messages::list_groups::{ListGroupsRequest, ListedGroup};
 use proto::kafka::messages::metadata::MetadataResponse;
 use proto::kafka::types::Tags;
-use proto_client::kafka_client::admin::WithLogs;
+use proto::kafka::{ErrorCode, Refusal, Str};
+use proto_client::kafka_client::admin::{AdminError, WithLogs};
+use proto_client::kafka_client::cluster::Retry;
 use proto_client::kafka_client::offsets::TopicPartition;
 use proto_client::kafka_client::{CallError, Cluster, Connection, Target};
 use proto_runtime::format::text::format_first_names;
@@ -107,23 +108,66 @@ pub(crate) fn count_leaderless(metadata: &MetadataResponse, topic: &str) -> usiz
     leaders.filter(|id| metadata.brokers.iter().all(|broker| broker.node_id != *id)).count()
 }
 
-/// Returns the running brokers, and reports if some of the `items` in an internal topic have no coordinator among them.
-pub async fn list_coordinators(
+/// Asks each running broker for the `items` that it coordinates, and returns them with its id. Reports if some of those in the
+/// internal topic have no coordinator.
+///
+/// If a broker is away or still loads, all are asked again, because items may have moved to one that has already answered.
+pub async fn ask_coordinators<T>(
     cluster: &Cluster,
     topic: &str,
     items: &str,
-) -> Result<Vec<i32>, CallError> {
-    // A request that names an internal topic makes old brokers create it.
-    let metadata = fetch_all_topics(cluster).await?;
-    let count = count_leaderless(&metadata, topic);
-    if count > 0 {
+    ask: impl AsyncFn(&Connection) -> Result<Vec<T>, AdminError>,
+) -> Result<Vec<(i32, T)>, AdminError> {
+    let mut retry = Retry::new(cluster);
+    let (found, leaderless) = loop {
+        // A request that names an internal topic makes old brokers create it.
+        let metadata = fetch_all_topics(cluster).await?;
+        let leaderless = count_leaderless(&metadata, topic);
+
+        // A broker that restarts leaves the metadata for a while.
+        if leaderless > 0 && retry.is_waiting() {
+            retry
+                .report_if_lasting(&format!("{leaderless} partition(s) of {topic} have no leader"));
+            retry.pause().await;
+            continue;
+        }
+
+        match ask_each_once(cluster, &metadata, &ask).await {
+            Err(AdminError::Call(error)) => {
+                if let Err(error) = retry.after_error(error).await {
+                    break (Err(AdminError::Call(error)), leaderless);
+                }
+            }
+            Err(AdminError::Refused(refusal)) if retry.allows(refusal.code) => {
+                retry.report_if_lasting(&format!("a broker answers {}", refusal.code));
+                retry.pause().await;
+            }
+            found => break (found, leaderless),
+        }
+    };
+
+    if leaderless > 0 {
         HAS_INCOMPLETE_LIST.store(true, Ordering::Release);
         eprintln!(
-            "Error: {count} partition(s) of {topic} have no leader, so their {items} are missing. Start the brokers that \
+            "Error: {leaderless} partition(s) of {topic} have no leader, so their {items} are missing. Start the brokers that \
              have their replicas. {COMMAND} shows the other choices."
         );
     }
-    Ok(metadata.brokers.iter().map(|broker| broker.node_id).collect())
+    found
+}
+
+async fn ask_each_once<T>(
+    cluster: &Cluster,
+    metadata: &MetadataResponse,
+    ask: &impl AsyncFn(&Connection) -> Result<Vec<T>, AdminError>,
+) -> Result<Vec<(i32, T)>, AdminError> {
+    let cluster = cluster.without_retries();
+    let mut found = Vec::new();
+    for id in metadata.brokers.iter().map(|broker| broker.node_id) {
+        let broker = cluster.connect(Target::Broker(id)).await?;
+        found.extend(ask(&broker).await?.into_iter().map(|item| (id, item)));
+    }
+    Ok(found)
 }
 
 /// Returns the groups of all brokers that have these states and types, sorted by name.
@@ -132,18 +176,22 @@ pub async fn list_all_groups(
     states: &[String],
     types: &[String],
 ) -> Result<Vec<ListedGroup>, Failure> {
-    let mut groups = Vec::new();
-    for id in list_coordinators(cluster, OFFSETS_TOPIC, "groups").await? {
-        let broker = cluster.connect(Target::Broker(id)).await?;
+    let ask = async |broker: &Connection| {
         for (what, filter, since) in [("states", states, 4), ("types", types, 5)] {
             if !filter.is_empty() && broker.version_of::<ListGroupsRequest>()? < since {
-                let at = broker.address();
-                return Err(Failure(format!("the broker {at} does not tell the {what} of groups")));
+                let text =
+                    format!("the broker {} does not tell the {what} of groups", broker.address());
+                return Err(Refusal::new(ErrorCode::UNSUPPORTED_VERSION, text).into());
             }
         }
-        groups.extend(cluster.list_groups(id, states, types).await?);
-    }
 
+        let response = broker.list_groups(states, types).await?;
+        response.error_code.check(None)?;
+        Ok(response.groups)
+    };
+
+    let found = ask_coordinators(cluster, OFFSETS_TOPIC, "groups", ask).await?;
+    let mut groups: Vec<ListedGroup> = found.into_iter().map(|(_, group)| group).collect();
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
     Ok(groups)
 }

@@ -22,10 +22,7 @@ fn to_levels(is_served: impl Fn(&str) -> bool) -> Levels {
 }
 
 pub(super) async fn ask_broker(cluster: Cluster, id: Option<i32>) -> Result<Levels, Failure> {
-    let broker = match id {
-        Some(id) => cluster.connect(Target::Broker(id)).await?,
-        None => cluster.connect(Target::Any).await?,
-    };
+    let broker = cluster.wait_for_connection(id.map_or(Target::Any, Target::Broker)).await?;
     let lists = |key: i16| broker.versions().iter().any(|(listed, _)| *listed == key);
     if lists(DESCRIBE_QUORUM) {
         return Err(Failure::new(

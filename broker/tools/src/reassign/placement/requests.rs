@@ -158,8 +158,14 @@ pub(super) async fn list_deletions(
     Ok(text.map(|text| text.lines().filter_map(parse).collect()))
 }
 
+/// Returns the handle for requests about a resource. The command's own loop waits for a broker that has stopped, because it
+/// can plan without that broker.
+fn handle_for(cluster: &Cluster, resource: Resource) -> Cluster {
+    if resource == Resource::Broker { cluster.without_retries() } else { cluster.clone() }
+}
+
 pub(super) async fn fetch_logs(cluster: &Cluster, broker: i32) -> Result<Logs, AdminError> {
-    let mut dirs = cluster.describe_log_dirs(broker).await?;
+    let mut dirs = handle_for(cluster, Resource::Broker).describe_log_dirs(broker).await?;
     dirs.retain(|dir| dir.error_code == ErrorCode::NONE);
     Ok(Logs(dirs))
 }
@@ -176,6 +182,7 @@ pub(super) async fn fetch_configs(
         return Ok(configs);
     }
 
+    let cluster = handle_for(cluster, resource);
     for result in cluster.describe_configs(resource, names, Keys::Only(keys)).await? {
         if result.error_code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION {
             result.error_code.check(result.error_message)?;
@@ -196,6 +203,7 @@ pub(super) async fn configure(
     name: &str,
     changes: Changes,
 ) -> Result<(), AdminError> {
+    let cluster = handle_for(cluster, resource);
     let response = cluster.alter_configs(resource, name, changes, Tags::default()).await?;
     let mut results = response
         .responses

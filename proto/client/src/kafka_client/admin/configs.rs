@@ -105,7 +105,9 @@ impl Cluster {
         };
 
         let owner = owner_of(resource, name);
-        if self.connect(owner).await?.version_of::<IncrementalAlterConfigsRequest>()? > 0 {
+        if self.wait_for_connection(owner).await?.version_of::<IncrementalAlterConfigsRequest>()?
+            > 0
+        {
             request.unknown_tags = tags;
         }
 

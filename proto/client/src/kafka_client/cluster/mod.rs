@@ -5,7 +5,7 @@ mod addresses;
 mod leaders;
 mod retry;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -20,8 +20,7 @@ use tokio::time::{sleep, timeout};
 pub use self::addresses::{AddressError, parse_addresses};
 use self::addresses::{HEAD_START, connect_name, first_of};
 pub(super) use self::leaders::{Leader, Leaders, is_passing};
-pub use self::retry::Backoff;
-pub(super) use self::retry::Retry;
+pub use self::retry::{Backoff, Retry};
 use super::connection::{CallError, Connection, Options};
 use super::reports::{REPORT_AFTER, WaitReporter};
 
@@ -56,6 +55,8 @@ enum Slot {
 struct State {
     connections: HashMap<Slot, Connection>,
     brokers: Vec<MetadataResponseBroker>,
+    /// the ids in any metadata so far. Such a broker is waited for while it restarts.
+    seen_brokers: BTreeSet<i32>,
     controller_id: i32,
     /// the number of addresses that have given no metadata, and are therefore tried last
     passed_over: usize,
@@ -325,6 +326,7 @@ impl Cluster {
             self.ask_any(broker, |broker| call_metadata(broker, topics, may_create)).await?;
         let mut state = self.lock();
         state.brokers.clone_from(&answer.1.brokers);
+        state.seen_brokers.extend(answer.1.brokers.iter().map(|broker| broker.node_id));
         state.controller_id = answer.1.controller_id;
         Ok(answer)
     }

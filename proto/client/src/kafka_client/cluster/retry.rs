@@ -44,27 +44,28 @@ impl Backoff {
 }
 
 /// The attempts of one request.
-pub(crate) struct Retry<'a> {
+pub struct Retry<'a> {
     cluster: &'a Cluster,
     /// The time for retries begins with the first failure, because a hung broker can outlast all of it.
     failed: Option<Instant>,
     connected: Instant,
     pauses: u32,
     refusals: u32,
-    has_lost_request: bool,
+    /// whether a broker that does not run is an error at once
+    is_probe: bool,
     /// the last reason why no connection came about
     obstacle: Option<CallError>,
 }
 
 impl<'a> Retry<'a> {
-    pub(crate) fn new(cluster: &'a Cluster) -> Self {
+    pub fn new(cluster: &'a Cluster) -> Self {
         Self {
             cluster,
             failed: None,
             connected: Instant::now(),
             pauses: 0,
             refusals: 0,
-            has_lost_request: false,
+            is_probe: false,
             obstacle: None,
         }
     }
@@ -77,7 +78,12 @@ impl<'a> Retry<'a> {
         self.waited() < self.cluster.retry_timeout
     }
 
-    pub(crate) async fn pause(&mut self) {
+    /// Whether an attempt has failed, and there is time for another one.
+    pub fn is_waiting(&self) -> bool {
+        self.failed.is_some() && self.has_time()
+    }
+
+    pub async fn pause(&mut self) {
         self.failed.get_or_insert_with(Instant::now);
         self.cluster.lock().txn_coordinator = None;
         sleep(self.cluster.backoff.between_questions(self.pauses)).await;
@@ -95,13 +101,19 @@ impl<'a> Retry<'a> {
                 Err(error) => error,
             };
 
-            // No other broker can answer for one that was absent from the start. One that hangs up has a quota of connections.
-            let is_absent = !self.has_lost_request && !matches!(error, CallError::Closed(_));
-            if is_absent && matches!(target, Target::Broker(_)) {
+            // A broker that hangs up runs, and has a quota of connections.
+            let is_absent = !matches!(error, CallError::Closed(_));
+            if is_absent && !self.awaits(target) {
                 return Err(error);
             }
             self.after_error(error).await?;
         }
+    }
+
+    /// Whether an absent target is waited for. The id of a broker that no metadata has listed may be a typing mistake.
+    fn awaits(&self, target: Target<'_>) -> bool {
+        let Target::Broker(id) = target else { return true };
+        !self.is_probe && self.cluster.lock().seen_brokers.contains(&id)
     }
 
     async fn try_connect(&self, target: Target<'_>) -> Result<Connection, CallError> {
@@ -114,7 +126,7 @@ impl<'a> Retry<'a> {
     }
 
     /// Pauses before the next attempt, or returns the error if there is none.
-    pub(crate) async fn after_error(&mut self, error: CallError) -> Result<(), CallError> {
+    pub async fn after_error(&mut self, error: CallError) -> Result<(), CallError> {
         // The only broker has answered at the typed address, and sends its clients to a wrong one.
         let is_misdirected = matches!(error, CallError::Advertised { .. })
             && self.pauses > 0
@@ -134,7 +146,6 @@ impl<'a> Retry<'a> {
     }
 
     pub(super) async fn after_lost_request(&mut self, error: CallError) -> Result<(), CallError> {
-        self.has_lost_request = true;
         let is_closed = matches!(error, CallError::Closed(_));
         if is_closed && self.connected.elapsed() < REFUSAL_TIME {
             self.refusals += 1;
@@ -152,7 +163,7 @@ impl<'a> Retry<'a> {
     }
 
     /// Whether a request is sent again after an answer with this code.
-    pub(crate) fn allows(&self, code: ErrorCode) -> bool {
+    pub fn allows(&self, code: ErrorCode) -> bool {
         // A client that may create its topics waits for them.
         let is_mistake = code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
             && !self.cluster.may_create_topics
@@ -161,13 +172,18 @@ impl<'a> Retry<'a> {
     }
 
     async fn after_code(&mut self, broker: &Connection, code: ErrorCode) {
-        if self.waited() >= REPORT_AFTER {
-            self.report(&format!("{} answers {code}", broker.address()));
-        }
+        self.report_if_lasting(&format!("{} answers {code}", broker.address()));
         self.failed.get_or_insert_with(Instant::now);
         match code {
             ErrorCode::CONCURRENT_TRANSACTIONS => sleep(COMPLETION_TIME).await,
             _ => self.pause().await,
+        }
+    }
+
+    /// Reports a problem unless it has only just begun.
+    pub fn report_if_lasting(&self, problem: &str) {
+        if self.waited() >= REPORT_AFTER {
+            self.report(problem);
         }
     }
 
@@ -191,8 +207,14 @@ impl Cluster {
         Err(CallError::NoBroker { after: self.retry_timeout, last: last.map(Box::new) })
     }
 
-    /// Returns a connection for requests that must not be repeated, or whose silence is a result.
+    /// Returns a connection for requests that must not be repeated, or whose silence is a result. It does not wait for a
+    /// [`Target::Broker`] that does not run.
     pub async fn connect(&self, target: Target<'_>) -> Result<Connection, CallError> {
+        Retry { is_probe: true, ..Retry::new(self) }.connect(target).await
+    }
+
+    /// As [`Self::connect`], but waits for a broker that restarts, as each repeated request does.
+    pub async fn wait_for_connection(&self, target: Target<'_>) -> Result<Connection, CallError> {
         Retry::new(self).connect(target).await
     }
 

@@ -1,0 +1,123 @@
+//! Admin tools that need a broker which is registered, but does not run.
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
+
+use std::process::Command;
+
+use harness::broker::{BrokerConfig, RawKafka};
+use harness::proc::{Process, binary, run, wait_until};
+use harness::zk::{ZkConfig, ZkServer};
+use tempfile::TempDir;
+
+/// Two brokers. The second one coordinates the group `billing`, and has been killed.
+struct Scene {
+    configs: [BrokerConfig; 2],
+    _brokers: [Process; 2],
+    zookeeper: ZkServer,
+    dir: TempDir,
+}
+
+impl Scene {
+    fn new(offsets_replicas: &str) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let zookeeper =
+            ZkConfig::new(&dir.path().join("zk")).line("maxSessionTimeout=600000").start_ours();
+
+        // Without a lease, a killed broker stays registered as Apache's does.
+        let lines = [
+            "failover.lease.ms=-1",
+            "zookeeper.session.timeout.ms=600000",
+            "offsets.topic.num.partitions=1",
+        ];
+        let configs = [1, 2].map(|id| {
+            let folder = dir.path().join(id.to_string());
+            BrokerConfig::new(&folder, id, &zookeeper.connect_string(), &lines)
+        });
+        let mut brokers = configs.each_ref().map(BrokerConfig::start);
+
+        let ask = |line: &str| run(command(&configs[0], line), b"").success();
+        for (topic, replicas) in [("__consumer_offsets", offsets_replicas), ("orders", "1")] {
+            ask(&format!("kafka-topics --create --topic {topic} --replica-assignment {replicas}"));
+            RawKafka::connect(configs[0].addr()).unwrap().await_leaders(topic);
+        }
+        ask(
+            "kafka-consumer-groups --group billing --reset-offsets --topic orders --to-earliest --execute \
+             --timeout 600000",
+        );
+
+        brokers[1].kill();
+        Self { configs, _brokers: brokers, zookeeper, dir }
+    }
+
+    /// Starts a tool, and returns when it has missed the second broker.
+    fn start_waiting(&self, name: &str, line: &str) -> Process {
+        let settings = self.dir.path().join(format!("{name}.properties"));
+        std::fs::write(&settings, "default.api.timeout.ms=600000").unwrap();
+        let mut command = command(&self.configs[0], line);
+        command.arg("--command-config").arg(settings);
+
+        let mut tool = Process::spawn(line, command, &self.dir.path().join(name));
+        await_warning(&mut tool, "broker 2 is probably not running");
+        tool
+    }
+
+    /// Removes the registration of the second broker, as the end of its session does.
+    fn unregister(&self) {
+        let mut command = Command::new(binary("zk-cli"));
+        command.args(["-server", &self.zookeeper.connect_string(), "delete", "/brokers/ids/2"]);
+        run(command, b"").success();
+    }
+}
+
+fn command(broker: &BrokerConfig, line: &str) -> Command {
+    let mut command = Command::new(binary("kafka-tools"));
+    command.args(line.split_whitespace()).args(["--bootstrap-server", &broker.bootstrap()]);
+    command
+}
+
+fn await_warning(tool: &mut Process, problem: &str) {
+    wait_until(problem, || {
+        tool.assert_running();
+        tool.log().lines().any(|line| line.contains(problem) && line.contains("retrying"))
+    });
+}
+
+#[track_caller]
+fn assert_prints(mut tool: Process, text: &str) {
+    let status = tool.wait();
+    assert!(status.success() && tool.log().contains(text), "{status}: {}", tool.log());
+}
+
+#[test]
+fn tools_wait_for_a_broker_that_restarts() {
+    let scene = Scene::new("2");
+    let cases = [
+        ("kafka-consumer-groups --list", "billing"),
+        ("kafka-groups --list", "billing"),
+        ("kafka-transactions list", "TransactionalId"),
+        ("kafka-log-dirs --describe", "__consumer_offsets-0"),
+        ("kafka-configs --describe --broker 2 --all", "broker.id=2"),
+        ("kafka-configs --alter --broker 2 --add-config log.cleaner.threads=2", "Completed"),
+        ("kafka-features describe --node-id 2", "group.version"),
+    ];
+    let start =
+        |(at, (line, _)): (usize, &(&str, _))| scene.start_waiting(&format!("tool-{at}"), line);
+    let mut tools: Vec<Process> = cases.iter().enumerate().map(start).collect();
+
+    scene.unregister();
+    await_warning(&mut tools[0], "have no leader");
+    await_warning(&mut tools[3], "there is no broker 2");
+
+    let _broker = scene.configs[1].start();
+    for (tool, (_, text)) in tools.into_iter().zip(cases) {
+        assert_prints(tool, text);
+    }
+}
+
+/// The first broker has answered before it took the group over.
+#[test]
+fn list_has_the_groups_that_move_while_it_waits() {
+    let scene = Scene::new("2:1");
+    let tool = scene.start_waiting("list", "kafka-consumer-groups --list");
+    scene.unregister();
+    assert_prints(tool, "billing");
+}

@@ -19,6 +19,13 @@ pub(super) async fn run(cluster: &Cluster, options: &Options) -> Result<(), Stop
         Some(path) => Some(read_plan(path, &options.group)?),
         None => None,
     };
+
+    // Clients write -1 for the end of a log, but here it would be raised to the start.
+    let mut planned = plan.iter().flat_map(BTreeMap::values).flat_map(BTreeMap::values);
+    if planned.any(|offset| *offset < 0) {
+        return Err(Stop::Mistake("Invalid negative offset".to_owned()));
+    }
+
     let mut results = BTreeMap::new();
     let groups = selected_groups(cluster, options).await?;
     for group in plan.iter().flat_map(BTreeMap::keys) {

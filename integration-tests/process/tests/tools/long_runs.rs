@@ -434,3 +434,17 @@ fn shift_without_a_committed_offset_fails_and_changes_nothing() {
     assert!(shifted.stderr.starts_with("Cannot shift offset for partition t-1"), "{shifted:?}");
     assert_eq!(scene.committed("g"), 1);
 }
+
+#[test]
+fn negative_offset_in_a_file_fails_and_changes_nothing() {
+    let scene = Scene::with_records();
+    let reset = "kafka-consumer-groups --group g --reset-offsets --execute --timeout 600000";
+    scene.ask(&format!("{reset} --topic t --to-offset 5"));
+
+    let file = scene.dir.path().join("offsets.csv");
+    std::fs::write(&file, "t,0,-1\n").unwrap();
+    let refused = run(scene.command(&format!("{reset} --from-file {}", file.display())), b"");
+    assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+    assert!(refused.stderr.starts_with("Invalid negative offset"), "{refused:?}");
+    assert_eq!(scene.committed("g"), 5);
+}

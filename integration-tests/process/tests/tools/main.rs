@@ -23,6 +23,7 @@ mod new_groups;
 mod partitioners;
 mod placement;
 mod producer_limits;
+mod relay;
 mod restarting_broker;
 mod status_page;
 mod unknown_topics;

@@ -2,8 +2,6 @@
 //! which both consumers read. Broker 1 leads partition 0. Broker 2, to which the event happens, leads partition 1.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
-mod relay;
-
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write;
@@ -21,7 +19,7 @@ use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use self::relay::Relay;
+use crate::relay::{OuterListener, Relay};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Event {
@@ -140,8 +138,7 @@ impl Scene {
             // Apache's admin client notices a timeout only when something else wakes it. By then there is a new leader.
             client += "metadata.max.age.ms=45000\n";
         }
-        let mut security =
-            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,OUTER:PLAINTEXT".to_owned();
+        let mut security = OuterListener::PLAINTEXT.to_owned();
         if event == Event::KilledWithTlsAndSasl {
             let authority = Authority::new(&dir.path().join("ca"));
             let keys = authority.certify("broker", "/CN=broker", "IP:127.0.0.1", 400);
@@ -159,23 +156,11 @@ impl Scene {
 
         let brokers = [1, 2].map(|id| {
             let folder = dir.path().join(id.to_string());
-            let config = BrokerConfig::new(&folder, id, &zookeeper.connect_string(), &[&security]);
-            let (own, listener) = (Port::reserve(), TcpListener::bind("127.0.0.1:0").unwrap());
-            let address = listener.local_addr().unwrap().to_string();
-            let inner = format!("PLAINTEXT://{}", config.addr());
-            let mut file =
-                File::options().append(true).open(folder.join("server.properties")).unwrap();
-            writeln!(file, "listeners={inner},OUTER://{}", own.addr()).unwrap();
-            writeln!(file, "advertised.listeners={inner},OUTER://{address}").unwrap();
-            writeln!(file, "offsets.topic.num.partitions=1\nauto.leader.rebalance.enable=false")
-                .unwrap();
-            Broker {
-                process: config.start(),
-                config,
-                relay: Relay::start(listener, own.addr()),
-                address,
-                own,
-            }
+            let lines =
+                [&security, "offsets.topic.num.partitions=1", "auto.leader.rebalance.enable=false"];
+            let config = BrokerConfig::new(&folder, id, &zookeeper.connect_string(), &lines);
+            let OuterListener { relay, address, port } = OuterListener::add_to(&config);
+            Broker { process: config.start(), config, relay, address, own: port }
         });
 
         let scene = Self { java, brokers, _zookeeper: zookeeper, dir };

@@ -1,8 +1,42 @@
-//! The way from the clients to one broker, which a test can watch and hold up.
+//! The way from clients or a controller to one broker, which a test can watch and hold up.
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex};
+
+use harness::broker::BrokerConfig;
+use harness::proc::Port;
+
+/// A broker's second listener, `OUTER`, which advertises the address of a relay.
+pub(super) struct OuterListener {
+    pub(super) relay: Relay,
+    /// the relay's address
+    pub(super) address: String,
+    /// the port at which the broker listens
+    pub(super) port: Port,
+}
+
+impl OuterListener {
+    /// The line that the broker needs if the listener has no security.
+    pub(super) const PLAINTEXT: &str =
+        "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,OUTER:PLAINTEXT";
+
+    /// Adds the listener to the file of a broker that has not started yet.
+    pub(super) fn add_to(config: &BrokerConfig) -> Self {
+        let (port, listener) = (Port::reserve(), TcpListener::bind("127.0.0.1:0").unwrap());
+        let address = listener.local_addr().unwrap().to_string();
+
+        let inner = format!("PLAINTEXT://{}", config.addr());
+        let path = config.log_dir().with_file_name("server.properties");
+        let mut file = File::options().append(true).open(path).unwrap();
+        writeln!(file, "listeners={inner},OUTER://{}", port.addr()).unwrap();
+        writeln!(file, "advertised.listeners={inner},OUTER://{address}").unwrap();
+
+        Self { relay: Relay::start(listener, port.addr()), address, port }
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Traffic {

@@ -95,6 +95,12 @@ fn missing_topic_or_group_is_named() {
     let config = BrokerConfig::new(&dir.path().join("b"), 0, &connect, &lines);
     let _broker = config.start();
     let server = config.bootstrap();
+    let admin = dir.path().join("admin.properties");
+    std::fs::write(&admin, "default.api.timeout.ms=1500\n").unwrap();
+    let of_unknown_broker = format!(
+        "kafka-configs --describe --entity-type brokers --entity-name 7 --command-config {}",
+        admin.display()
+    );
     let waits =
         "Error while fetching metadata : {zz=INVALID_REPLICATION_FACTOR}: topic zz does not exist";
     let cases = [
@@ -104,9 +110,12 @@ fn missing_topic_or_group_is_named() {
             ["The topic 'nope' does not exist."; 2],
         ),
         (
-            "kafka-configs --describe --entity-type brokers --entity-name 7",
+            &of_unknown_broker,
             1,
-            ["there is no broker 7: those that run are 0"; 2],
+            [
+                "there is no broker 7: those that run are 0; retrying for 1500 ms",
+                "there is no broker 7: those that run are 0\n",
+            ],
         ),
         (
             "kafka-console-consumer --topic zz --group q2 --timeout-ms 1500",

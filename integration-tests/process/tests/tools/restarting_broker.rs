@@ -1,9 +1,9 @@
-//! Admin tools that need a broker which is registered, but does not run.
+//! Admin tools that need a broker which does not run.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::process::Command;
 
-use harness::broker::{BrokerConfig, RawKafka};
+use harness::broker::{BrokerConfig, RawKafka, metadata};
 use harness::proc::{Process, binary, run, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
 use tempfile::TempDir;
@@ -48,14 +48,17 @@ impl Scene {
         Self { configs, _brokers: brokers, zookeeper, dir }
     }
 
-    /// Starts a tool, and returns when it has missed the second broker.
-    fn start_waiting(&self, name: &str, line: &str) -> Process {
+    fn start_tool(&self, name: &str, line: &str) -> Process {
         let settings = self.dir.path().join(format!("{name}.properties"));
         std::fs::write(&settings, "default.api.timeout.ms=600000").unwrap();
         let mut command = command(&self.configs[0], line);
         command.arg("--command-config").arg(settings);
+        Process::spawn(line, command, &self.dir.path().join(name))
+    }
 
-        let mut tool = Process::spawn(line, command, &self.dir.path().join(name));
+    /// Starts a tool, and returns when it has missed the second broker.
+    fn start_waiting(&self, name: &str, line: &str) -> Process {
+        let mut tool = self.start_tool(name, line);
         await_warning(&mut tool, "broker 2 is probably not running");
         tool
     }
@@ -120,4 +123,20 @@ fn list_has_the_groups_that_move_while_it_waits() {
     let tool = scene.start_waiting("list", "kafka-consumer-groups --list");
     scene.unregister();
     assert_prints(tool, "billing");
+}
+
+#[test]
+fn tool_waits_for_a_broker_that_has_left_the_metadata_before_it_starts() {
+    let scene = Scene::new("2");
+    scene.unregister();
+    let mut client = RawKafka::connect(scene.configs[0].addr()).unwrap();
+    wait_until("metadata without the second broker", || {
+        client.call(9, &metadata("orders", false)).unwrap().brokers.len() == 1
+    });
+
+    let mut tool = scene.start_tool("configs", "kafka-configs --describe --broker 2 --all");
+    await_warning(&mut tool, "there is no broker 2");
+
+    let _broker = scene.configs[1].start();
+    assert_prints(tool, "broker.id=2");
 }

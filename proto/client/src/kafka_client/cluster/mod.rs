@@ -5,7 +5,7 @@ mod addresses;
 mod leaders;
 mod retry;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -55,8 +55,6 @@ enum Slot {
 struct State {
     connections: HashMap<Slot, Connection>,
     brokers: Vec<MetadataResponseBroker>,
-    /// the ids in any metadata so far. Such a broker is waited for while it restarts.
-    seen_brokers: BTreeSet<i32>,
     controller_id: i32,
     /// the number of addresses that have given no metadata, and are therefore tried last
     passed_over: usize,
@@ -326,7 +324,6 @@ impl Cluster {
             self.ask_any(broker, |broker| call_metadata(broker, topics, may_create)).await?;
         let mut state = self.lock();
         state.brokers.clone_from(&answer.1.brokers);
-        state.seen_brokers.extend(answer.1.brokers.iter().map(|broker| broker.node_id));
         state.controller_id = answer.1.controller_id;
         Ok(answer)
     }

@@ -103,17 +103,11 @@ impl<'a> Retry<'a> {
 
             // A broker that hangs up runs, and has a quota of connections.
             let is_absent = !matches!(error, CallError::Closed(_));
-            if is_absent && !self.awaits(target) {
+            if is_absent && self.is_probe && matches!(target, Target::Broker(_)) {
                 return Err(error);
             }
             self.after_error(error).await?;
         }
-    }
-
-    /// Whether an absent target is waited for. The id of a broker that no metadata has listed may be a typing mistake.
-    fn awaits(&self, target: Target<'_>) -> bool {
-        let Target::Broker(id) = target else { return true };
-        !self.is_probe && self.cluster.lock().seen_brokers.contains(&id)
     }
 
     async fn try_connect(&self, target: Target<'_>) -> Result<Connection, CallError> {

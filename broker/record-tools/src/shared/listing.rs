@@ -132,7 +132,13 @@ pub async fn ask_coordinators<T>(
             continue;
         }
 
-        match ask_each_once(cluster, &metadata, &ask).await {
+        let ask_leader = async |id: i32, broker: &Connection| {
+            if retry.has_failed() {
+                check_leadership(broker, id, &metadata, topic).await?;
+            }
+            ask(broker).await
+        };
+        match ask_each_once(cluster, &metadata, ask_leader).await {
             Err(AdminError::Call(error)) => {
                 if let Err(error) = retry.after_error(error).await {
                     break (Err(AdminError::Call(error)), leaderless);
@@ -159,15 +165,42 @@ pub async fn ask_coordinators<T>(
 async fn ask_each_once<T>(
     cluster: &Cluster,
     metadata: &MetadataResponse,
-    ask: &impl AsyncFn(&Connection) -> Result<Vec<T>, AdminError>,
+    ask: impl AsyncFn(i32, &Connection) -> Result<Vec<T>, AdminError>,
 ) -> Result<Vec<(i32, T)>, AdminError> {
     let cluster = cluster.without_retries();
     let mut found = Vec::new();
     for id in metadata.brokers.iter().map(|broker| broker.node_id) {
         let broker = cluster.connect(Target::Broker(id)).await?;
-        found.extend(ask(&broker).await?.into_iter().map(|item| (id, item)));
+        found.extend(ask(id, &broker).await?.into_iter().map(|item| (id, item)));
     }
     Ok(found)
+}
+
+/// Fails if the broker does not know yet that it leads the partitions that `metadata` gives it. The controller may tell other
+/// brokers first, and this one lists nothing for those partitions until then.
+async fn check_leadership(
+    broker: &Connection,
+    id: i32,
+    metadata: &MetadataResponse,
+    topic: &str,
+) -> Result<(), CallError> {
+    let expected = find_led_partitions(metadata, topic, id);
+    if expected.is_empty() {
+        return Ok(());
+    }
+
+    let known = find_led_partitions(&broker.fetch_own_metadata().await?, topic, id);
+    if !expected.is_subset(&known) {
+        return Err(CallError::UnknownCluster(broker.address().to_owned()));
+    }
+    Ok(())
+}
+
+fn find_led_partitions(metadata: &MetadataResponse, topic: &str, leader: i32) -> BTreeSet<i32> {
+    let found = metadata.topics.iter().filter(|entry| entry.name.as_deref() == Some(topic));
+    let partitions = found.flat_map(|entry| &entry.partitions);
+    let led = partitions.filter(|partition| partition.leader_id == leader);
+    led.map(|partition| partition.partition_index).collect()
 }
 
 /// Returns the groups of all brokers that have these states and types, sorted by name.

@@ -46,6 +46,8 @@ pub(super) struct Traffic {
     pub(super) swallows: Option<&'static str>,
     /// Requests with this text wait.
     pub(super) delays: Option<&'static str>,
+    /// So many of those requests pass before the first one waits.
+    pub(super) undelayed: usize,
     /// the bytes of both directions
     pub(super) carried: String,
 }
@@ -84,8 +86,13 @@ impl Relay {
             let is_held = |traffic: &mut Traffic| {
                 if is_answer {
                     traffic.holds_answers
+                } else if !traffic.delays.is_some_and(|delayed| text.contains(delayed)) {
+                    false
+                } else if traffic.undelayed > 0 {
+                    traffic.undelayed -= 1;
+                    false
                 } else {
-                    traffic.delays.is_some_and(|delayed| text.contains(delayed))
+                    true
                 }
             };
             let mut traffic = changed.wait_while(traffic.lock().unwrap(), is_held).unwrap();

@@ -8,9 +8,13 @@ use harness::proc::{Process, binary, run, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
 use tempfile::TempDir;
 
+use crate::relay::OuterListener;
+
 /// Two brokers. The second one coordinates the group `billing`, and has been killed.
 struct Scene {
     configs: [BrokerConfig; 2],
+    /// the listeners for the controller, which is the first broker
+    listeners: [OuterListener; 2],
     _brokers: [Process; 2],
     zookeeper: ZkServer,
     dir: TempDir,
@@ -27,11 +31,14 @@ impl Scene {
             "failover.lease.ms=-1",
             "zookeeper.session.timeout.ms=600000",
             "offsets.topic.num.partitions=1",
+            "inter.broker.listener.name=OUTER",
+            OuterListener::PLAINTEXT,
         ];
         let configs = [1, 2].map(|id| {
             let folder = dir.path().join(id.to_string());
             BrokerConfig::new(&folder, id, &zookeeper.connect_string(), &lines)
         });
+        let listeners = configs.each_ref().map(OuterListener::add_to);
         let mut brokers = configs.each_ref().map(BrokerConfig::start);
 
         let ask = |line: &str| run(command(&configs[0], line), b"").success();
@@ -45,7 +52,7 @@ impl Scene {
         );
 
         brokers[1].kill();
-        Self { configs, _brokers: brokers, zookeeper, dir }
+        Self { configs, listeners, _brokers: brokers, zookeeper, dir }
     }
 
     fn start_tool(&self, name: &str, line: &str) -> Process {
@@ -139,4 +146,25 @@ fn tool_waits_for_a_broker_that_has_left_the_metadata_before_it_starts() {
 
     let _broker = scene.configs[1].start();
     assert_prints(tool, "broker.id=2");
+}
+
+/// The first broker names the second one as the leader, while the controller's requests to that one are on their way.
+#[test]
+fn list_waits_until_a_returned_broker_knows_that_it_leads() {
+    let scene = Scene::new("2");
+    let mut tool = scene.start_waiting("list", "kafka-consumer-groups --list");
+    scene.unregister();
+    await_warning(&mut tool, "have no leader");
+
+    // A broker answers clients after its first metadata, in which the partition has no leader yet.
+    let relay = &scene.listeners[1].relay;
+    relay.with(|traffic| {
+        traffic.delays = Some("__consumer_offsets");
+        traffic.undelayed = 1;
+    });
+    let _broker = scene.configs[1].spawn();
+    await_warning(&mut tool, "it waits for a controller");
+
+    relay.with(|traffic| traffic.delays = None);
+    assert_prints(tool, "billing");
 }

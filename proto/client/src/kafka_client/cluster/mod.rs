@@ -339,6 +339,13 @@ impl Cluster {
     }
 }
 
+impl Connection {
+    /// Asks this broker once for all topics that it knows.
+    pub async fn fetch_own_metadata(&self) -> Result<MetadataResponse, CallError> {
+        Ok(call_metadata(self.clone(), None, false).await?.1)
+    }
+}
+
 fn to_address(host: &str, port: i32) -> (String, u16) {
     (host.to_owned(), u16::try_from(port).unwrap_or(0))
 }

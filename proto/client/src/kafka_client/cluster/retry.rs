@@ -78,9 +78,14 @@ impl<'a> Retry<'a> {
         self.waited() < self.cluster.retry_timeout
     }
 
+    /// Whether an attempt has failed.
+    pub fn has_failed(&self) -> bool {
+        self.failed.is_some()
+    }
+
     /// Whether an attempt has failed, and there is time for another one.
     pub fn is_waiting(&self) -> bool {
-        self.failed.is_some() && self.has_time()
+        self.has_failed() && self.has_time()
     }
 
     pub async fn pause(&mut self) {

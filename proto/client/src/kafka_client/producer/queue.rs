@@ -35,8 +35,9 @@ impl Batch {
 pub(super) struct Queue {
     batches: VecDeque<Batch>,
     is_in_flight: bool,
+    /// set from a failure until the next acknowledgement
     retry_at: Option<Instant>,
-    acked_at: Option<Instant>,
+    progressed_at: Option<Instant>,
     /// producer id and epoch. Each partition raises its own epoch, so the batches of the others stay valid.
     identity: Option<(i64, i16)>,
     next_sequence: i32,
@@ -64,7 +65,15 @@ impl Queue {
 
     /// Returns the time since which records wait without progress. So a large input does not expire behind a slow link.
     pub(super) fn stalled_since(&self) -> Option<Instant> {
-        Some(self.batches.front()?.created).max(self.acked_at)
+        Some(self.batches.front()?.created).max(self.progressed_at)
+    }
+
+    /// Notes that the leader has taken the batches of a request without room for this partition. That is progress for a
+    /// partition that only waits for its turn.
+    pub(super) fn on_others_acked(&mut self, now: Instant) {
+        if !self.is_in_flight && self.retry_at.is_none() {
+            self.progressed_at = Some(now);
+        }
     }
 
     /// Whether the first batch may be sent now.
@@ -148,7 +157,8 @@ impl Queue {
         let batch = self.batches.front_mut()?;
         match outcome {
             Outcome::Done(offset) => {
-                self.acked_at = Some(now);
+                self.retry_at = None;
+                self.progressed_at = Some(now);
                 return Some(Ok(offset));
             }
             Outcome::Again(_) if batch.failures < options.retries => {

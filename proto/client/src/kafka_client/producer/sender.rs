@@ -4,7 +4,7 @@
 //! queue, until they time out and are stored twice. For the same reason a request stays within `max.request.size`, and the
 //! leader's partitions take turns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
 use proto::kafka::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -23,9 +23,16 @@ const DEFAULT_MAX_REQUEST_BYTES: usize = 1 << 20;
 
 pub(super) enum Event {
     Connected(i32, Result<Connection, CallError>),
-    Answered(i32, Vec<(usize, Outcome)>),
+    Answered(Flight, Vec<(usize, Outcome)>),
     Identity(Option<(i64, i16)>),
     Entered(Result<Vec<i32>, TransactionError>),
+}
+
+/// A request that awaits its answer.
+pub(super) struct Flight {
+    leader: i32,
+    /// the ready partitions for which it had no room
+    left_out: VecDeque<usize>,
 }
 
 /// The requests to one leader.
@@ -155,7 +162,8 @@ impl Producer {
 
         for (leader, partitions) in ready {
             if let Some(connection) = self.find_free_connection(leader) {
-                self.send_request(leader, connection, partitions);
+                let mut waiting = self.order_by_turn(leader, partitions);
+                self.send_request(leader, connection, &mut waiting);
             }
         }
     }
@@ -178,25 +186,30 @@ impl Producer {
         }
     }
 
-    /// Takes the batches for one request from these ascending partitions, and counts them as in flight.
+    /// Puts a leader's ascending partitions in the order of their turns.
+    fn order_by_turn(&self, leader: i32, mut partitions: Vec<usize>) -> VecDeque<usize> {
+        let first = self.first_partitions.get(&leader).copied().unwrap_or(0);
+        let passed = partitions.partition_point(|at| *at < first);
+        partitions.rotate_left(passed);
+        partitions.into()
+    }
+
+    /// Takes the batches for one request, and counts them as in flight. The partitions without room stay in `waiting`.
     fn take_batches(
         &mut self,
         leader: i32,
         version: i16,
-        mut partitions: Vec<usize>,
+        waiting: &mut VecDeque<usize>,
     ) -> Vec<PartitionProduceData> {
         let Some(identity) = self.identity else { return Vec::new() };
 
-        let first = self.first_partitions.get(&leader).copied().unwrap_or(0);
-        let passed = partitions.partition_point(|at| *at < first);
-        partitions.rotate_left(passed);
-
         let mut room = self.options.max_request_size.unwrap_or(DEFAULT_MAX_REQUEST_BYTES);
         let mut batches = Vec::new();
-        for at in partitions {
+        while let Some(at) = waiting.pop_front() {
             // A batch above the limit leaves alone, or it would never leave.
             if self.queues[at].first_batch_size() > room && !batches.is_empty() {
                 self.first_partitions.insert(leader, at);
+                waiting.push_front(at);
                 break;
             }
             if !self.queues[at].prepare_sequence(identity) {
@@ -219,9 +232,14 @@ impl Producer {
         batches
     }
 
-    fn send_request(&mut self, leader: i32, mut connection: Connection, partitions: Vec<usize>) {
+    fn send_request(
+        &mut self,
+        leader: i32,
+        mut connection: Connection,
+        waiting: &mut VecDeque<usize>,
+    ) {
         let version = connection.version_of::<ProduceRequest>().unwrap_or(0);
-        let partition_data = self.take_batches(leader, version, partitions);
+        let partition_data = self.take_batches(leader, version, waiting);
         if partition_data.is_empty() {
             return;
         }
@@ -242,9 +260,10 @@ impl Producer {
         }
 
         self.links.entry(leader).or_default().awaits_answer = true;
+        let flight = Flight { leader, left_out: waiting.clone() };
         self.running.spawn(async move {
             let answer = connection.call_or_send(version, &request, request.acks != 0).await;
-            Event::Answered(leader, partition_outcomes(&sent, answer))
+            Event::Answered(flight, partition_outcomes(&sent, answer))
         });
     }
 
@@ -263,14 +282,23 @@ impl Producer {
                 self.cluster.warn(error);
                 self.drop_link(leader);
             }
-            Event::Answered(leader, outcomes) => {
-                self.links.entry(leader).or_default().awaits_answer = false;
-                outcomes.into_iter().for_each(|(at, outcome)| self.on_outcome(leader, at, outcome));
+            Event::Answered(flight, outcomes) => {
+                self.links.entry(flight.leader).or_default().awaits_answer = false;
+                self.on_answer(&flight, outcomes, Instant::now());
             }
         }
     }
 
-    fn on_outcome(&mut self, leader: i32, at: usize, outcome: Outcome) {
+    fn on_answer(&mut self, flight: &Flight, outcomes: Vec<(usize, Outcome)>, now: Instant) {
+        if outcomes.iter().any(|(_, outcome)| matches!(outcome, Outcome::Done(_))) {
+            flight.left_out.iter().for_each(|at| self.queues[*at].on_others_acked(now));
+        }
+        for (at, outcome) in outcomes {
+            self.on_outcome(flight.leader, at, outcome, now);
+        }
+    }
+
+    fn on_outcome(&mut self, leader: i32, at: usize, outcome: Outcome, now: Instant) {
         let mut warning = None;
         if let Outcome::Again(reason) = &outcome {
             let topic = &self.topic;
@@ -280,7 +308,7 @@ impl Producer {
             ));
         }
 
-        match self.queues[at].on_outcome(outcome, &self.options, Instant::now()) {
+        match self.queues[at].on_outcome(outcome, &self.options, now) {
             Some(settled) => self.settle(at, settled),
             None => warning.into_iter().for_each(|line| self.cluster.warn(line)),
         }
@@ -302,6 +330,8 @@ async fn ask_for_identity(cluster: &Cluster) -> Option<(i64, i16)> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::kafka_client::Options;
     use crate::kafka_client::producer::ProducerOptions;
@@ -327,12 +357,45 @@ mod tests {
         producer
     }
 
+    /// Returns the partitions of the leader's next request, which all have the same outcome.
+    fn exchange_with(
+        producer: &mut Producer,
+        leader: i32,
+        ready: &[usize],
+        outcome: fn() -> Outcome,
+        now: Instant,
+    ) -> Vec<usize> {
+        let mut waiting = producer.order_by_turn(leader, ready.to_vec());
+        let batches = producer.take_batches(leader, 9, &mut waiting);
+        let sent: Vec<usize> = batches.iter().map(|batch| batch.index as usize).collect();
+
+        let flight = Flight { leader, left_out: waiting };
+        producer.on_answer(&flight, sent.iter().map(|at| (*at, outcome())).collect(), now);
+        sent
+    }
+
     /// Returns the partitions of the leader's next request, which succeeds.
     fn exchange(producer: &mut Producer, leader: i32, ready: &[usize]) -> Vec<usize> {
-        let batches = producer.take_batches(leader, 9, ready.to_vec());
-        let sent: Vec<usize> = batches.iter().map(|batch| batch.index as usize).collect();
-        sent.iter().for_each(|at| producer.on_outcome(leader, *at, Outcome::Done(0)));
-        sent
+        exchange_with(producer, leader, ready, || Outcome::Done(0), Instant::now())
+    }
+
+    #[test]
+    fn acknowledgement_is_progress_for_a_partition_that_only_waits_for_its_turn() {
+        let mut producer = producer_with(&[2000; 4]);
+        let mut now = Instant::now();
+        // Each request has one partition. The last partition has another leader.
+        let mut find_progress = |outcome: fn() -> Outcome| -> Vec<usize> {
+            now += Duration::from_secs(60);
+            exchange_with(&mut producer, 1, &[0, 1, 2], outcome, now);
+            (0..4).filter(|at| producer.queues[*at].stalled_since() == Some(now)).collect()
+        };
+
+        assert!(find_progress(|| Outcome::Again(String::new())).is_empty());
+        // The first partition has failed, so only its own acknowledgement counts for it.
+        assert_eq!(find_progress(|| Outcome::Done(0)), [1, 2]);
+        assert_eq!(find_progress(|| Outcome::Done(0)), [1, 2]);
+        assert_eq!(find_progress(|| Outcome::Done(0)), [0, 1, 2]);
+        assert_eq!(find_progress(|| Outcome::Done(0)), [0, 1, 2]);
     }
 
     #[test]

@@ -61,6 +61,11 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         );
     }
 
+    let request_timeout =
+        set.flag_or_key_duration("request.timeout.ms", None)?.unwrap_or(base.request_timeout);
+    let delivery_timeout = set.flag_or_key_duration("delivery.timeout.ms", None)?;
+    let delivery_timeout = delivery_timeout.unwrap_or(base.delivery_timeout.max(request_timeout));
+
     let mut time = |key, unset| -> Result<Duration, Failure> {
         Ok(set.flag_or_key_duration(key, None)?.unwrap_or(unset))
     };
@@ -72,9 +77,9 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
             max: time("retry.backoff.max.ms", base.backoff.max)?,
         },
         metadata_max_age: time("metadata.max.age.ms", base.metadata_max_age)?,
-        request_timeout: time("request.timeout.ms", base.request_timeout)?,
+        request_timeout,
         max_block: time("max.block.ms", base.max_block)?,
-        delivery_timeout: time("delivery.timeout.ms", base.delivery_timeout)?,
+        delivery_timeout,
         batch_size: set.parse_value("batch.size")?.unwrap_or(base.batch_size),
         max_request_size: set.parse_value("max.request.size")?,
         buffer_memory: set.parse_value("buffer.memory")?.unwrap_or(base.buffer_memory),
@@ -319,6 +324,19 @@ pub(crate) async fn flush(producer: &mut Producer, tell: &mut impl FnMut(Sent)) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unset_delivery_timeout_is_at_least_the_request_timeout() {
+        let seconds_with = |pairs: &str| {
+            let pairs: Vec<String> = pairs.split_whitespace().map(str::to_owned).collect();
+            let mut set = Settings::load(None, "producer-property", &pairs).unwrap();
+            producer_options(&mut set).unwrap().delivery_timeout.as_secs()
+        };
+
+        assert_eq!(seconds_with(""), 120);
+        assert_eq!(seconds_with("request.timeout.ms=200000"), 200);
+        assert_eq!(seconds_with("request.timeout.ms=200000 delivery.timeout.ms=8000"), 8);
+    }
 
     #[test]
     fn portion_ends_with_the_record_that_fills_the_room() {

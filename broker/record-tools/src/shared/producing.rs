@@ -54,12 +54,6 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
     }
 
     let max_in_flight = set.parse_value("max.in.flight.requests.per.connection")?;
-    if max_in_flight > Some(NonZeroUsize::MIN) {
-        tracing::warn!(
-            "The configuration 'max.in.flight.requests.per.connection' has no effect above 1. This tool has one request in flight to \
-             each broker."
-        );
-    }
 
     let request_timeout =
         set.flag_or_key_duration("request.timeout.ms", None)?.unwrap_or(base.request_timeout);
@@ -82,6 +76,7 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         delivery_timeout,
         batch_size: set.parse_value("batch.size")?.unwrap_or(base.batch_size),
         max_request_size: set.parse_value("max.request.size")?,
+        max_in_flight: max_in_flight.map_or(base.max_in_flight, NonZeroUsize::get),
         buffer_memory: set.parse_value("buffer.memory")?.unwrap_or(base.buffer_memory),
         retries: set.parse_value("retries")?.unwrap_or(base.retries),
         idempotence: idempotence.unwrap_or(acks == -1),

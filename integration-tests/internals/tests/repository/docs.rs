@@ -70,6 +70,7 @@ const NO_KEYS: &[&str] = &[
     "heartbeat.interval.ms",
     "kraft.version",
     "linger.ms",
+    "max.in.flight.requests.per.connection",
     "max.partition.fetch.bytes",
     "max.poll.",
     "max.request.size",

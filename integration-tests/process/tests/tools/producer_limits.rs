@@ -1,7 +1,8 @@
-//! The limits of the tools' producer: the size of a request, and the memory for records that wait.
+//! The limits of the tools' producer: the size and the number of requests, and the memory for records that wait.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
-use std::process::Command;
+use std::io::Write;
+use std::process::{Command, Stdio};
 
 use harness::broker::{BrokerConfig, RawKafka, create_on};
 use harness::proc::{Process, binary, run, wait_until};
@@ -9,9 +10,12 @@ use harness::zk::{ZkConfig, ZkServer};
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
+use crate::relay::OuterListener;
+
 /// A broker with the topic `t`.
 struct Scene {
     config: BrokerConfig,
+    outer: OuterListener,
     broker: Process,
     _zookeeper: ZkServer,
     dir: TempDir,
@@ -21,8 +25,10 @@ impl Scene {
     fn new(partitions: usize, settings: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+        let lines = [settings, &[OuterListener::PLAINTEXT]].concat();
         let config =
-            BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), settings);
+            BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
+        let outer = OuterListener::add_to(&config);
         let broker = config.start();
 
         let mut client = RawKafka::connect(config.addr()).unwrap();
@@ -31,7 +37,7 @@ impl Scene {
             client.call(5, &request).unwrap().topics[0].error_code.is_none()
         });
         client.await_leaders("t");
-        Self { config, broker, _zookeeper: zookeeper, dir }
+        Self { config, outer, broker, _zookeeper: zookeeper, dir }
     }
 
     fn command(&self, line: &str) -> Command {
@@ -62,6 +68,37 @@ fn file_for_many_partitions_arrives_in_requests_of_limited_size() {
         run(scene.command(&producer), lines.as_bytes()).success();
         assert_eq!(scene.count_records(), LINES, "{option}");
     }
+}
+
+/// Each line goes to a partition of its own. The relay holds the answers back, as a distant link does.
+#[test]
+fn requests_overlap_after_a_quick_answer() {
+    let scene = Scene::new(5, &[]);
+    let line = "kafka-console-producer --topic t --request-timeout-ms 600000 \
+                --producer-property partitioner.class=org.apache.kafka.clients.producer.RoundRobinPartitioner";
+    let mut command = Command::new(binary("kafka-tools"));
+    command.args(line.split_whitespace()).args(["--bootstrap-server", &scene.outer.address]);
+    let mut producer = command.stdin(Stdio::piped()).spawn().unwrap();
+
+    let mut input = producer.stdin.take().unwrap();
+    let mut written = 0;
+    let mut store_line = |width: usize| {
+        writeln!(input, "{:width$}", "").unwrap();
+        written += 1;
+        wait_until(&format!("line {written}"), || scene.count_records() == written);
+    };
+
+    // The second request leaves only after the first answer.
+    store_line(1000);
+    store_line(1);
+
+    scene.outer.relay.with(|traffic| traffic.holds_answers = true);
+    (0..3).for_each(|_| store_line(1));
+    scene.outer.relay.with(|traffic| traffic.holds_answers = false);
+
+    drop(input);
+    assert!(producer.wait().unwrap().success());
+    assert_eq!(scene.count_records(), 5);
 }
 
 /// The broker hangs, so the producer's buffer stays full.

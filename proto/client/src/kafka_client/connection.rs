@@ -38,7 +38,7 @@ use crate::wrong_port::is_zookeeper;
 /// still acknowledges.
 const GONE_AFTER: Duration = Duration::from_secs(5);
 
-const MAX_QUEUED_CALLS: usize = 64;
+pub(super) const MAX_QUEUED_CALLS: usize = 64;
 
 /// Options of a connection.
 #[derive(Debug, Clone)]

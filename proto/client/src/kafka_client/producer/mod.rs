@@ -6,6 +6,7 @@ mod outcome;
 mod queue;
 mod record;
 mod sender;
+mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,13 +21,14 @@ use self::queue::{Queue, Settled};
 pub use self::record::ProducerRecord;
 use self::sender::{Event, Link};
 use super::cluster::{Cluster, Leaders};
+use super::connection::MAX_QUEUED_CALLS;
 use super::partitioner::{Partitioner, partition_for_key};
 pub use super::reports::DeliveryError;
 use super::transactions::{TransactionError, TransactionOptions, Transactions};
 
 /// The interval at which waiting batches are looked at. A partition without progress for this time holds up no input.
 const TICK: Duration = Duration::from_millis(100);
-/// More memory than this makes partitions that progress no faster.
+/// More memory than this, besides the requests in flight, makes partitions that progress no faster.
 const USEFUL_BACKLOG: usize = 2 << 20;
 
 /// Records that could not be delivered, and why.
@@ -90,6 +92,7 @@ impl Producer {
         let cluster = cluster.with_retry_timeout(options.max_block);
         let cluster = cluster.with_backoff(options.backoff).with_topic_creation(true);
         let is_idempotent = options.idempotence && options.acks == -1;
+        let max_in_flight = options.max_in_flight.clamp(1, MAX_QUEUED_CALLS);
         Self {
             leaders: Leaders::new(
                 cluster.clone(),
@@ -98,7 +101,7 @@ impl Producer {
             ),
             cluster,
             topic: topic.into(),
-            options,
+            options: ProducerOptions { max_in_flight, ..options },
             queues: Vec::new(),
             partition_count: 0,
             sticky: 0,
@@ -159,8 +162,10 @@ impl Producer {
         let progresses =
             |queue: &&Queue| queue.stalled_since().is_some_and(|at| at.elapsed() < TICK);
         let backlog: usize = self.queues.iter().filter(progresses).map(|queue| queue.memory).sum();
+        let in_flight: usize = self.links.values().map(|link| link.window.bytes()).sum();
         // One batch is in flight while the next one fills.
-        backlog >= USEFUL_BACKLOG.max(self.options.batch_size.saturating_mul(2))
+        let useful = USEFUL_BACKLOG.max(self.options.batch_size.saturating_mul(2));
+        backlog >= useful.saturating_add(in_flight)
     }
 
     /// Takes a record. It waits only for the topic and for room in `buffer.memory`, and for `max.block.ms` at most.

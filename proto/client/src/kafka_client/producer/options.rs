@@ -19,6 +19,8 @@ pub struct ProducerOptions {
     pub metadata_max_age: Duration,
     /// limits each record and each request. Without it a record may have any size, and a request has Java's default limit.
     pub max_request_size: Option<usize>,
+    /// the most requests that one leader has in flight
+    pub max_in_flight: usize,
     pub request_timeout: Duration,
     pub delivery_timeout: Duration,
     pub max_block: Duration,
@@ -37,6 +39,7 @@ impl Default for ProducerOptions {
             backoff: Backoff::default(),
             metadata_max_age: Duration::from_secs(300),
             max_request_size: None,
+            max_in_flight: 5,
             request_timeout: Duration::from_secs(30),
             delivery_timeout: Duration::from_secs(120),
             max_block: Duration::from_secs(60),

@@ -1,8 +1,7 @@
 //! Exchanges a producer's batches with their leaders (Java: `Sender`). Each wait for a broker is a task of its own.
 //!
-//! A leader has one request in flight, where Java's producer allows five. On a narrow link, further requests would only fill its
-//! queue, until they time out and are stored twice. For the same reason a request stays within `max.request.size`, and the
-//! leader's partitions take turns.
+//! A request that times out on a narrow link may be stored twice. So a request stays within `max.request.size`, and the leader's
+//! partitions take turns. Requests with different partitions overlap only as far as `window` allows.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,6 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::outcome::{Outcome, partition_outcomes};
 use super::queue::Settled;
+use super::window::{Slot, Window};
 use super::{DeliveryError, Producer, ProducerRecord, TICK};
 use crate::kafka_client::reports::REPORT_AFTER;
 use crate::kafka_client::transactions::TransactionError;
@@ -31,6 +31,7 @@ pub(super) enum Event {
 /// A request that awaits its answer.
 pub(super) struct Flight {
     leader: i32,
+    slot: Slot,
     /// the ready partitions for which it had no room
     left_out: VecDeque<usize>,
 }
@@ -40,7 +41,7 @@ pub(super) struct Flight {
 pub(super) struct Link {
     /// `None` while a task connects
     connection: Option<Connection>,
-    awaits_answer: bool,
+    pub(super) window: Window,
 }
 
 impl Producer {
@@ -140,11 +141,11 @@ impl Producer {
         }
     }
 
-    /// Sends a request to each leader that has records waiting and no request in flight.
+    /// Sends requests to each leader that has records waiting, while its window has room.
     fn send_requests(&mut self) {
         // With acks=0, closing the connection is a broker's only way to report that it no longer leads.
         let is_lost = |link: &Link| {
-            !link.awaits_answer && link.connection.as_ref().is_some_and(Connection::is_closed)
+            link.window.is_empty() && link.connection.as_ref().is_some_and(Connection::is_closed)
         };
         while let Some((&leader, _)) = self.links.iter().find(|(_, link)| is_lost(link)) {
             self.drop_link(leader);
@@ -161,14 +162,17 @@ impl Producer {
         }
 
         for (leader, partitions) in ready {
-            if let Some(connection) = self.find_free_connection(leader) {
-                let mut waiting = self.order_by_turn(leader, partitions);
+            let mut waiting = self.order_by_turn(leader, partitions);
+            while let Some(connection) = self.find_free_connection(leader) {
                 self.send_request(leader, connection, &mut waiting);
+                if waiting.is_empty() || self.identity.is_none() {
+                    break;
+                }
             }
         }
     }
 
-    /// Returns the connection to a leader, unless a request is in flight on it. Opens a connection if the leader has none.
+    /// Returns the connection to a leader, unless its window is full. Opens a connection if the leader has none.
     fn find_free_connection(&mut self, leader: i32) -> Option<Connection> {
         let link = self.links.entry(leader).or_insert_with(|| {
             let cluster = self.cluster.clone();
@@ -176,7 +180,8 @@ impl Producer {
                 .spawn(async move { Event::Connected(leader, cluster.open_broker(leader).await) });
             Link::default()
         });
-        link.connection.clone().filter(|connection| !link.awaits_answer && !connection.is_closed())
+        let has_room = link.window.has_room(&self.options);
+        link.connection.clone().filter(|connection| has_room && !connection.is_closed())
     }
 
     fn drop_link(&mut self, leader: i32) {
@@ -245,6 +250,7 @@ impl Producer {
         }
 
         let sent: Vec<usize> = partition_data.iter().map(|data| data.index as usize).collect();
+        let bytes = partition_data.iter().map(|data| data.records.len()).sum();
         let topic =
             TopicProduceData { name: self.topic.clone(), partition_data, ..Default::default() };
         let request = ProduceRequest {
@@ -259,8 +265,8 @@ impl Producer {
             connection = connection.with_extra_timeout(self.options.delivery_timeout);
         }
 
-        self.links.entry(leader).or_default().awaits_answer = true;
-        let flight = Flight { leader, left_out: waiting.clone() };
+        let slot = self.links.entry(leader).or_default().window.on_request(bytes, Instant::now());
+        let flight = Flight { leader, slot, left_out: waiting.clone() };
         self.running.spawn(async move {
             let answer = connection.call_or_send(version, &request, request.acks != 0).await;
             Event::Answered(flight, partition_outcomes(&sent, answer))
@@ -282,14 +288,14 @@ impl Producer {
                 self.cluster.warn(error);
                 self.drop_link(leader);
             }
-            Event::Answered(flight, outcomes) => {
-                self.links.entry(flight.leader).or_default().awaits_answer = false;
-                self.on_answer(&flight, outcomes, Instant::now());
-            }
+            Event::Answered(flight, outcomes) => self.on_answer(&flight, outcomes, Instant::now()),
         }
     }
 
     fn on_answer(&mut self, flight: &Flight, outcomes: Vec<(usize, Outcome)>, now: Instant) {
+        let link = self.links.entry(flight.leader).or_default();
+        link.window.on_answer(&flight.slot, self.options.request_timeout, now);
+
         if outcomes.iter().any(|(_, outcome)| matches!(outcome, Outcome::Done(_))) {
             flight.left_out.iter().for_each(|at| self.queues[*at].on_others_acked(now));
         }
@@ -369,7 +375,8 @@ mod tests {
         let batches = producer.take_batches(leader, 9, &mut waiting);
         let sent: Vec<usize> = batches.iter().map(|batch| batch.index as usize).collect();
 
-        let flight = Flight { leader, left_out: waiting };
+        let slot = producer.links.entry(leader).or_default().window.on_request(1, now);
+        let flight = Flight { leader, slot, left_out: waiting };
         producer.on_answer(&flight, sent.iter().map(|at| (*at, outcome())).collect(), now);
         sent
     }

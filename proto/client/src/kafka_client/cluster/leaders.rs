@@ -242,6 +242,14 @@ mod tests {
     use super::*;
     use crate::kafka_client::Options;
 
+    impl Leaders {
+        /// Makes a topic known whose partitions all have one leader.
+        pub(crate) fn set_leader_of_all(&mut self, topic: &str, count: i32, id: i32) {
+            let partitions = (0..count).map(|index| (index, Leader { id, epoch: 0 })).collect();
+            self.topics.insert(topic.into(), Topic { partitions, ..Topic::default() });
+        }
+    }
+
     #[test]
     fn earlier_epoch_counts_only_for_a_new_topic_or_when_all_brokers_name_it() {
         let cluster = Cluster::new(vec![("a".into(), 1)], Options::default());

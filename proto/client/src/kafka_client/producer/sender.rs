@@ -32,8 +32,6 @@ pub(super) enum Event {
 pub(super) struct Flight {
     leader: i32,
     slot: Slot,
-    /// the ready partitions for which it had no room
-    left_out: VecDeque<usize>,
 }
 
 /// The requests to one leader.
@@ -42,6 +40,8 @@ pub(super) struct Link {
     /// `None` while a task connects
     connection: Option<Connection>,
     pub(super) window: Window,
+    /// the ready partitions for which the requests in flight had no room
+    left_out: VecDeque<usize>,
 }
 
 impl Producer {
@@ -169,6 +169,7 @@ impl Producer {
                     break;
                 }
             }
+            self.links.entry(leader).or_default().left_out = waiting;
         }
     }
 
@@ -266,7 +267,7 @@ impl Producer {
         }
 
         let slot = self.links.entry(leader).or_default().window.on_request(bytes, Instant::now());
-        let flight = Flight { leader, slot, left_out: waiting.clone() };
+        let flight = Flight { leader, slot };
         self.running.spawn(async move {
             let answer = connection.call_or_send(version, &request, request.acks != 0).await;
             Event::Answered(flight, partition_outcomes(&sent, answer))
@@ -297,7 +298,7 @@ impl Producer {
         link.window.on_answer(&flight.slot, self.options.request_timeout, now);
 
         if outcomes.iter().any(|(_, outcome)| matches!(outcome, Outcome::Done(_))) {
-            flight.left_out.iter().for_each(|at| self.queues[*at].on_others_acked(now));
+            link.left_out.iter().for_each(|at| self.queues[*at].on_others_acked(now));
         }
         for (at, outcome) in outcomes {
             self.on_outcome(flight.leader, at, outcome, now);
@@ -375,8 +376,9 @@ mod tests {
         let batches = producer.take_batches(leader, 9, &mut waiting);
         let sent: Vec<usize> = batches.iter().map(|batch| batch.index as usize).collect();
 
-        let slot = producer.links.entry(leader).or_default().window.on_request(1, now);
-        let flight = Flight { leader, slot, left_out: waiting };
+        let link = producer.links.entry(leader).or_default();
+        link.left_out = waiting;
+        let flight = Flight { leader, slot: link.window.on_request(1, now) };
         producer.on_answer(&flight, sent.iter().map(|at| (*at, outcome())).collect(), now);
         sent
     }
@@ -403,6 +405,19 @@ mod tests {
         assert_eq!(find_progress(|| Outcome::Done(0)), [1, 2]);
         assert_eq!(find_progress(|| Outcome::Done(0)), [0, 1, 2]);
         assert_eq!(find_progress(|| Outcome::Done(0)), [0, 1, 2]);
+    }
+
+    #[test]
+    fn acknowledgement_is_progress_for_a_partition_that_got_ready_after_the_request() {
+        let mut producer = producer_with(&[2000; 2]);
+        producer.leaders.set_leader_of_all("t", 2, 1);
+        producer.take_batches(1, 9, &mut [0].into());
+        let slot = producer.links.entry(1).or_default().window.on_request(2000, Instant::now());
+        producer.send_requests();
+
+        let later = Instant::now() + Duration::from_secs(60);
+        producer.on_answer(&Flight { leader: 1, slot }, vec![(0, Outcome::Done(0))], later);
+        assert_eq!(producer.queues[1].stalled_since(), Some(later));
     }
 
     #[test]

@@ -37,23 +37,19 @@ impl<'a> Cluster<'a> {
         coordinators: &[SocketAddr],
         lines: &'a str,
     ) -> Result<Self> {
-        let files = (1..=SIZE).map(|id| Installation {
-            plan,
-            program,
-            dir: dir.join(format!("{}-{id}", program.key())),
-            id,
-            coordinators: coordinators.to_vec(),
-            tls: None,
-            lines,
-            variables: &[],
-        });
-        Self::start_on(files.collect())
+        let member = |id| Installation::member(plan, program, dir, id, coordinators, lines);
+        Self::start_on((1..=SIZE).map(member).collect())
     }
 
     /// Starts a broker on each of these installations.
     pub(crate) fn start_on(files: Vec<Installation<'a>>) -> Result<Self> {
         let brokers = files.iter().map(Installation::start);
         let brokers = brokers.collect::<Result<_>>()?;
+        Self::of_running(files, brokers)
+    }
+
+    /// Waits until each of these brokers knows all the others.
+    pub(crate) fn of_running(files: Vec<Installation<'a>>, brokers: Vec<Side>) -> Result<Self> {
         let cluster = Self { files, brokers };
         // A topic that is created sooner may get fewer replicas.
         for broker in &cluster.brokers {

@@ -14,7 +14,7 @@ use crate::program::Program;
 use crate::side::{Side, answers_api_versions, class_path, free_addr};
 use crate::zookeeper;
 
-/// All brokers, in the order of their turns. The first one sets the number of requests in a round.
+/// All brokers, in the order of their turns in a first round. The first one sets the number of requests in a round.
 pub(crate) const BROKERS: [Program; 4] =
     [Program::Apache, Program::Kraft, Program::Ours, Program::Baseline];
 /// For loads that need ZooKeeper, or keys of its time.
@@ -141,6 +141,27 @@ impl<'a> Installation<'a> {
             variables: &[],
         };
         Ok((broker, coordinator))
+    }
+
+    /// Returns the files of one broker of a cluster below `dir`.
+    pub(crate) fn member(
+        plan: &'a Plan,
+        program: Program,
+        dir: &Path,
+        id: i32,
+        coordinators: &[SocketAddr],
+        lines: &'a str,
+    ) -> Self {
+        Self {
+            plan,
+            program,
+            dir: dir.join(format!("{}-{id}", program.key())),
+            id,
+            coordinators: coordinators.to_vec(),
+            tls: None,
+            lines,
+            variables: &[],
+        }
     }
 
     pub(crate) fn logs(&self) -> PathBuf {

@@ -49,7 +49,7 @@ use report::Report;
 type Run = fn(&Plan, &Path, &mut Report) -> Result<()>;
 
 /// Each does nothing unless the plan wants one of its loads.
-const RUNS: [(&str, Run); 20] = [
+const RUNS: [(&str, Run); 21] = [
     ("starts with full logs", starts::run),
     ("the return of six servers", returns::run),
     ("a day of sensors", sensors::run),
@@ -62,6 +62,7 @@ const RUNS: [(&str, Run); 20] = [
     ("one broker", kafka::run),
     ("the speed of one broker", speed::one_broker),
     ("the speed of three replicas", speed::three_replicas),
+    ("the speed across a network", speed::network::run),
     ("consumer groups and queues", groups::run),
     ("syncs before acknowledgements", logs::flush),
     ("three brokers", brokers::run),

@@ -59,7 +59,7 @@ impl<L> Measured<L> {
 pub(crate) enum Kind {
     /// All programs run for the same time.
     Timed,
-    /// All programs get as many requests as the first one took in that time, so all hold, roll and delete as much.
+    /// All programs get as many requests as the first one took in its first round, so all hold, roll and delete as much.
     Counted,
 }
 
@@ -86,17 +86,14 @@ pub(crate) fn compare<L>(
     run: RunRound<L>,
 ) -> Result<Vec<Each<Round>>> {
     warm_up(plan, sides, run)?;
-    let one_round = |_| {
-        let mut until = Until::Time(plan.time);
-        sides.try_map_mut(|_, side| {
-            let round = side.round(|load| run(load, until))?;
-            if kind == Kind::Counted {
-                until = Until::Count(round.operations);
-            }
-            Ok(round)
-        })
-    };
-    (0..plan.rounds).map(one_round).collect()
+    let mut until = Until::Time(plan.time);
+    sides.rounds(plan.rounds, |_, side| {
+        let round = side.round(|load| run(load, until))?;
+        if kind == Kind::Counted && matches!(until, Until::Time(_)) {
+            until = Until::Count(round.operations);
+        }
+        Ok(round)
+    })
 }
 
 pub(crate) fn cpu_time(pids: &[u32]) -> Result<Duration> {

@@ -72,7 +72,7 @@ fn table_next_to_kraft<const N: usize>(report: &Report, rows: [(&str, &str); N])
 /// Returns a table with a row for each load and program.
 fn speed_table(report: &Report) -> String {
     let mut rows = String::new();
-    for load in speed::LOADS {
+    for load in speed::loads() {
         for program in [Program::Ours, Program::Apache] {
             let cell = |metric| Some(report.row(load, metric)?.cell(program, ""));
             let cells: Option<Vec<_>> = speed::METRICS.into_iter().map(cell).collect();
@@ -116,6 +116,10 @@ pub fn goals(report: &Report, has_load: impl Fn(&str) -> bool) -> String {
     for goal in summary::goals().filter(|goal| has_load(goal.load)) {
         table +=
             &goal_line(report, goal.load, goal.metric, goal.next_to, Bound::AtMost(goal.limit));
+    }
+    for load in speed::network::LOADS.iter().filter(|load| has_load(load.name)) {
+        let apache = Some(Program::Apache);
+        table += &goal_line(report, load.name, speed::BYTE_RATE, apache, summary::NETWORK_GOAL);
     }
     for (load, metric, bound) in GROUP_GOALS.into_iter().filter(|goal| has_load(goal.0)) {
         table += &goal_line(report, load, metric, Some(Program::Kraft), bound);
@@ -248,7 +252,7 @@ mod tests {
     fn goal_without_a_row_is_listed_as_not_measured() {
         assert_eq!(
             goals(&Report::default(), |_| true).matches("not measured").count(),
-            summary::goals().count() + GROUP_GOALS.len()
+            summary::goals().count() + speed::network::LOADS.len() + GROUP_GOALS.len()
         );
     }
 

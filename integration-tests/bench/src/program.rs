@@ -41,7 +41,7 @@ impl Program {
     }
 }
 
-/// A value for each program, in the order of their turns.
+/// A value for each program, in the order of their turns in a first round.
 #[derive(Debug)]
 pub struct Each<T>(Vec<(Program, T)>);
 
@@ -87,13 +87,51 @@ impl<T> Each<T> {
         Each(each.collect()).try_into_each(f)
     }
 
-    /// Runs `count` rounds, in each of which all programs take their turns.
+    /// Runs `count` rounds, in each of which all programs take their turns. Each round begins one program further on, so that
+    /// no program always inherits the same predecessor's work of the disk.
     pub fn rounds<U>(
         &mut self,
         count: usize,
         mut turn: impl FnMut(Program, &mut T) -> Result<U>,
     ) -> Result<Vec<Each<U>>> {
-        let rounds = (0..count).map(|_| self.try_map_mut(&mut turn));
-        rounds.collect()
+        (0..count).map(|round| self.round(round, &mut turn)).collect()
+    }
+
+    /// Runs the round with this number, which decides the order of the turns. The results keep the order of `self`.
+    pub fn round<U>(
+        &mut self,
+        number: usize,
+        turn: impl FnMut(Program, &mut T) -> Result<U>,
+    ) -> Result<Each<U>> {
+        let first = number.checked_rem(self.0.len()).unwrap_or(0);
+        self.0.rotate_left(first);
+        let results = self.try_map_mut(turn);
+        self.0.rotate_right(first);
+
+        let mut results = results?;
+        results.0.rotate_right(first);
+        Ok(results)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_round_begins_with_the_next_program() {
+        use Program::{Apache, Baseline, Ours};
+        let mut sides = Each::try_new(&[Apache, Ours, Baseline], |_| Ok(())).unwrap();
+        let mut turns = Vec::new();
+        let turn = |program, _: &mut ()| {
+            turns.push(program);
+            Ok(program)
+        };
+        let rounds = sides.rounds(3, turn).unwrap();
+
+        assert_eq!(turns, [Apache, Ours, Baseline, Ours, Baseline, Apache, Baseline, Apache, Ours]);
+        for round in rounds {
+            assert_eq!(round.0, [(Apache, Apache), (Ours, Ours), (Baseline, Baseline)]);
+        }
     }
 }

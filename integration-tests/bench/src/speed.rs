@@ -1,5 +1,7 @@
 //! The throughput of one producer, and its slowest answers. A short burst may end before the disk has to keep up, so the rounds are long.
 
+mod link;
+pub(crate) mod network;
 mod perf_test;
 
 use std::path::Path;
@@ -35,13 +37,18 @@ pub(crate) const THREE: Loads = Loads {
     paced: "three replicas, 64 KB, fixed rate",
 };
 
-/// The rows and the columns of the manual's table.
-pub(crate) const LOADS: [&str; 7] =
-    [ONE.small, ONE.large, ONE.paced, perf_test::LOAD, THREE.small, THREE.large, THREE.paced];
+/// Returns the rows of the manual's table.
+pub(crate) fn loads() -> impl Iterator<Item = &'static str> {
+    let on_loopback =
+        [ONE.small, ONE.large, ONE.paced, perf_test::LOAD, THREE.small, THREE.large, THREE.paced];
+    on_loopback.into_iter().chain(network::LOADS.map(|load| load.name))
+}
+
+/// The columns of the manual's table.
 pub(crate) const METRICS: [&str; 4] = [RECORD_RATE, BYTE_RATE, P99, P999];
 
 const RECORD_RATE: &str = "records/s";
-const BYTE_RATE: &str = "MB/s";
+pub(crate) const BYTE_RATE: &str = "MB/s";
 
 const TOPIC: &str = "load";
 const RECORD_BYTES: usize = 1_000;

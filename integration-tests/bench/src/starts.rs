@@ -75,9 +75,9 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     }
 
     if plan.wants(Group::Logs, AFTER_STOP) {
-        let rounds = (0..plan.rounds.min(MAX_CLEAN_STOPS)).map(|_| {
+        let rounds = (0..plan.rounds.min(MAX_CLEAN_STOPS)).map(|number| {
             brokers.try_map_mut(|_, single| single.broker.stop())?;
-            brokers.try_map_mut(|_, single| start_cold(single))
+            brokers.round(number, |_, single| start_cold(single))
         });
         add_rows(report, AFTER_STOP, &rounds.collect::<Result<Vec<_>>>()?);
     }

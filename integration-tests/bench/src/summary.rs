@@ -74,11 +74,10 @@ const fn goal(
 
 const APACHE: Option<Program> = Some(Program::Apache);
 
-const GOALS: [Goal; 12] = [
+const GOALS: [Goal; 11] = [
     goal(returns::AFTER_POWER_CUT, returns::SECONDS, None, 3.0),
     goal(starts::AFTER_POWER_CUT, starts::READ, None, 150.0),
     goal(reads::TINY_BATCHES, CPU_PER_GB, APACHE, 2.4),
-    goal(reads::LARGE_BATCHES, CPU_PER_GB, APACHE, 1.0),
     goal(kafka::SMALL_PRODUCE, CPU_PER_REQUEST, APACHE, 0.15),
     goal(speed::ONE.paced, P99, APACHE, 0.7),
     goal(speed::ONE.paced, P999, APACHE, 0.7),
@@ -113,6 +112,9 @@ pub(crate) const GROUP_GOALS: [(&str, &str, Bound); 5] = [
     (groups::QUEUE, groups::RECORD_CPU, Bound::AtMost(0.5)),
 ];
 
+/// The bound on our throughput across a network, as a multiple of Apache's.
+pub(crate) const NETWORK_GOAL: Bound = Bound::AtLeast(2.0);
+
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Bound {
     AtMost(f64),
@@ -125,7 +127,7 @@ pub(crate) fn goals() -> impl Iterator<Item = Goal> {
 
 pub(crate) fn has_load(load: &str) -> bool {
     HEADLINES.iter().chain(&DETAILS).any(|row| row.load == load)
-        || speed::LOADS.contains(&load)
+        || speed::loads().any(|name| name == load)
         || load == temporary::LOAD
         || scale::is_published(load)
 }

@@ -71,17 +71,19 @@ pub(crate) fn remove_znode(server: &Side, path: &str) -> Result<()> {
 
 /// Starts the server of each program.
 fn start_each(plan: &Plan, dir: &Path) -> Result<Each<Side>> {
-    Each::try_new(&plan.programs(&ON_ZOOKEEPER), |program| {
-        // A session is silent while another program warms up.
-        start(plan, program, &dir.join(program.key()), "maxSessionTimeout=600000")
-    })
+    Each::try_new(&plan.programs(&ON_ZOOKEEPER), |program| start_below(plan, program, dir))
+}
+
+fn start_below(plan: &Plan, program: Program, dir: &Path) -> Result<Side> {
+    // A session is silent while another program warms up.
+    start(plan, program, &dir.join(program.key()), "maxSessionTimeout=600000")
 }
 
 pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
     if plan.wants(Group::Zookeeper, START) {
-        let starts = (0..plan.rounds)
-            .map(|_| start_each(plan, dir)?.try_map(|_, server| server.start_figures()));
-        add_starts(report, START, &starts.collect::<Result<Vec<_>>>()?);
+        let mut programs = Each::try_new(&plan.programs(&ON_ZOOKEEPER), |_| Ok(()))?;
+        let measure = |program, _: &mut ()| start_below(plan, program, dir)?.start_figures();
+        add_starts(report, START, &programs.rounds(plan.rounds, measure)?);
     }
 
     let wanted = LOADS.iter().filter(|load| plan.wants(Group::Zookeeper, load.0));

@@ -19,7 +19,7 @@ pub(super) const LOAD: &str = "one broker, kafka-producer-perf-test";
 const RECORDS: u64 = 1_000_000;
 
 /// The figures of the tool's last line.
-struct Summary {
+pub(super) struct Summary {
     records: f64,
     records_per_second: f64,
     p99_ms: f64,
@@ -33,24 +33,27 @@ pub(super) fn run(plan: &Plan, brokers: &Each<Single>, report: &mut Report) -> R
     }
 
     let mut addrs = brokers.try_map(|_, single| Ok(single.broker.addr))?;
-    let produce = |_, addr: &mut SocketAddr| run_tool(*addr, plan.shrunk(RECORDS));
+    let produce = |_, addr: &mut SocketAddr| run_tool(*addr, TOPIC, plan.shrunk(RECORDS));
     // The first round warms the brokers up.
     addrs.rounds(1, produce)?;
     let rounds = addrs.rounds(plan.rounds.min(MAX_ROUNDS), produce)?;
-
-    report.add_values(LOAD, RECORD_RATE, &rounds, |one| one.records_per_second);
-    // The tool's own "MB" are MiB.
-    report.add_values(LOAD, BYTE_RATE, &rounds, |one| megabytes(one.records_per_second));
-    report.add_values(LOAD, P99, &rounds, |one| one.p99_ms);
-    report.add_values(LOAD, P999, &rounds, |one| one.p999_ms);
+    add_rows(report, LOAD, &rounds);
     Ok(())
 }
 
-fn run_tool(broker: SocketAddr, records: u64) -> Result<Summary> {
+pub(super) fn add_rows(report: &mut Report, load: &str, rounds: &[Each<Summary>]) {
+    report.add_values(load, RECORD_RATE, rounds, |run| run.records_per_second);
+    // The tool's own "MB" are MiB.
+    report.add_values(load, BYTE_RATE, rounds, |run| megabytes(run.records_per_second));
+    report.add_values(load, P99, rounds, |run| run.p99_ms);
+    report.add_values(load, P999, rounds, |run| run.p999_ms);
+}
+
+pub(super) fn run_tool(broker: SocketAddr, topic: &str, records: u64) -> Result<Summary> {
     let mut tool = Command::new("java");
     tool.args(["-Xmx512M", "-Duser.language=en", "-Duser.country=US", "-Dpeer.log=WARN"]);
     tool.args(["-cp", &class_path("kafka-3.9.2")?, "org.apache.kafka.tools.ProducerPerformance"]);
-    tool.args(["--topic", TOPIC, "--num-records", &records.to_string()]);
+    tool.args(["--topic", topic, "--num-records", &records.to_string()]);
     tool.args(["--record-size", &RECORD_BYTES.to_string(), "--throughput", "-1"]);
     tool.args(["--producer-props", &format!("bootstrap.servers={broker}")]);
 

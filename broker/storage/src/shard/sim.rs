@@ -131,7 +131,7 @@ impl SimShard {
 
     /// All partitions, in no order.
     pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
-        self.worker.partitions.values()
+        self.worker.partitions.values().map(Box::as_ref)
     }
 
     /// A log, for reads that the shard is not to notice.

@@ -142,6 +142,10 @@ impl Segments {
             self.list.back().is_none_or(|last| last.base_offset < segment.base_offset);
         debug_assert!(follows_last, "{} is out of order", segment.data_path().display());
 
+        // Most logs of a large cluster have one segment, and the list would begin with room for four.
+        if self.list.len() == self.list.capacity() {
+            self.list.reserve_exact(self.list.len().max(1));
+        }
         self.list.push_back(segment);
         self.dir_changed = true;
     }

@@ -22,7 +22,8 @@ use crate::threads::ThreadSlot;
 /// available.
 pub(in crate::shard) type Work = Box<dyn FnOnce(Result<&mut Partition, LogError>) + Send>;
 
-pub(in crate::shard) type Inspection = Box<dyn FnOnce(&HashMap<TopicPartition, Partition>) + Send>;
+pub(in crate::shard) type Inspection =
+    Box<dyn FnOnce(&HashMap<TopicPartition, Box<Partition>>) + Send>;
 
 pub(in crate::shard) enum Command {
     Append {

@@ -25,8 +25,8 @@ impl Shards {
                 let names: Vec<_> = places.iter().map(|at| partitions[*at].clone()).collect();
                 let (reply, answer) = oneshot::channel::<Vec<_>>();
                 let inspect = Command::Inspect(Box::new(move |hosted| {
-                    let _ =
-                        reply.send(names.iter().map(|name| hosted.get(name).map(look)).collect());
+                    let find = |name| hosted.get(name).map(|partition| look(partition));
+                    let _ = reply.send(names.iter().map(find).collect());
                 }));
                 self.send(shard, inspect).await?;
                 let found = answer.await.map_err(|_| ShardGone)?;

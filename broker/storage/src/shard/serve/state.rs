@@ -29,7 +29,8 @@ const SCRATCH_KEPT: usize = 1 << 20;
 pub(in crate::shard) const MAX_CHECKED_BYTES: usize = 8 << 20;
 
 pub(in crate::shard) struct Worker {
-    pub(in crate::shard) partitions: HashMap<TopicPartition, Partition>,
+    /// A partition is large, and up to half of a table's places are empty.
+    pub(in crate::shard) partitions: HashMap<TopicPartition, Box<Partition>>,
     pub(in crate::shard) waiting_appends: WaitingAppends,
     /// partitions with changes that waiting requests have not seen yet
     pub(in crate::shard) to_wake: Vec<TopicPartition>,

@@ -70,7 +70,7 @@ impl Worker {
                 let surveys = compacted.map(|hosted| (hosted.name.clone(), hosted.log.summary()));
                 let _ = reply.send(surveys.collect());
             }
-            Command::Survey(visit) => self.partitions.values_mut().for_each(visit),
+            Command::Survey(visit) => self.partitions.values_mut().map(Box::as_mut).for_each(visit),
             Command::Collect { reply } => {
                 let _ = reply.send(self.collect_checkpoints());
             }
@@ -255,7 +255,7 @@ impl Worker {
         }
         let mut hosted = Partition::new(partition.clone(), log, self.context.clone());
         hosted.publish_damage();
-        self.partitions.insert(partition, hosted);
+        self.partitions.insert(partition, Box::new(hosted));
     }
 
     fn open(

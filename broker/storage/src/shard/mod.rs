@@ -7,7 +7,7 @@
 //! partition to read, and none for idle partitions. The append that completes a waiting fetch delivers its records.
 //! A follower gets the appends of a [`Burst`] in one answer.
 //! Records that need a check take a further message, once the fetch knows that it will send them.
-//! A fetch at the end of its logs, and a follower's append, need no hop while the shard is idle.
+//! A fetch at the end of its logs, a follower's fetch of the last appends, and a follower's append need no hop while the shard is idle.
 //! Queues are bounded: a slow disk makes only the callers of its shard wait. Reads of what is not in
 //! memory make only their own caller wait.
 //!

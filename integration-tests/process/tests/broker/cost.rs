@@ -9,6 +9,7 @@ use harness::broker::{BrokerConfig, RawKafka, create_on, fetch, produce};
 use harness::proc::{Budget, CostMeter, Process, wait_until};
 use harness::zk::{ZkConfig, ZkServer};
 use proto::kafka::ErrorCode;
+use proto::kafka::messages::fetch::FetchRequest;
 use proto::records::{BatchBuilder, BatchOptions};
 
 const TOPIC: &str = "counted";
@@ -82,5 +83,19 @@ fn replicated_produce_stays_within_its_budget() {
     let budget = Budget { allocations: 75.0, system_calls: 22.5 };
     Counted::start(dir.path(), 3).check("produce to three", budget, |leader| {
         assert_eq!(append(leader), ErrorCode::NONE);
+    });
+}
+
+#[test]
+fn follower_fetches_the_last_append_without_a_switch_of_threads() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut two = Counted::start(dir.path(), 2);
+    two.brokers.pop().unwrap().kill();
+
+    let behind = FetchRequest { replica_id: 2, ..fetch(TOPIC, 0) };
+    let budget = Budget { allocations: 23.0, system_calls: 5.0 };
+    two.check("follower's fetch", budget, |leader| {
+        let answer = leader.call(12, &behind).unwrap();
+        assert!(answer.responses[0].partitions[0].records.len() > 1000);
     });
 }

@@ -29,19 +29,25 @@ impl Partition {
 }
 
 impl Worker {
-    /// Whether these are reads of a few partitions at their ends, and so need no file.
-    pub(in crate::shard) fn reads_only_ends(&self, reads: &[StandingRead]) -> bool {
+    /// Whether these are reads of a few partitions that need no file. A consumer has to be at the end for that. A follower may
+    /// also lack the last appends, as it does in each round while a producer's batches overlap.
+    pub(in crate::shard) fn need_no_file(&self, reads: &[StandingRead]) -> bool {
         let mut count = 0;
         reads.iter().all(|StandingRead { item, .. }| {
             let Some(partition) = self.partitions.get(&item.partition) else {
                 return false;
             };
+            if item.follower.is_none() {
+                count += 1;
+                return count <= MAX_INLINE_READS
+                    && item.offset >= partition.visible_end(item.isolation);
+            }
+
             // a follower's position may commit records, and the waiting reads are repeated then
-            let is_follower = item.follower.is_some();
-            count += 1 + usize::from(is_follower) * partition.reads.len();
+            count += 1 + partition.reads.len();
             count <= MAX_INLINE_READS
-                && item.offset >= partition.visible_end(item.isolation)
-                && (!is_follower || partition.reads.need_no_file(&partition.log))
+                && partition.log.remembers_position_of(item.offset)
+                && partition.reads.need_no_file(&partition.log)
         })
     }
 

@@ -470,7 +470,7 @@ impl Shards {
     ) -> Result<(), ShardGone> {
         let tries = Tries::default();
         let left = self.try_run(shard, reads, |worker, mut reads| {
-            if !worker.reads_only_ends(&reads) {
+            if !worker.need_no_file(&reads) {
                 return Err(reads);
             }
             worker.read_standing(&mut reads, Some(round.pending_shard()), tries);

@@ -6,6 +6,7 @@ mod member;
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -26,6 +27,7 @@ use crate::warm_up::{compiler_time_since, compiler_times};
 use member::Member;
 
 pub(crate) const LOAD: &str = "50 sensors";
+pub(crate) const SHARED_PARTITIONS: &str = "50 sensors in five partitions";
 pub(crate) const CPU: &str = "% of a core for each broker";
 pub(crate) const COMPILERS: &str = "% of a core for each broker's JIT compilers";
 pub(crate) const DAILY_WRITES: &str = "MB a day to the busiest disk";
@@ -55,6 +57,17 @@ const LINES: &str = "log.retention.check.interval.ms=300000\n\
     ssl.keystore.type=PEM\n\
     ssl.truststore.type=PEM";
 
+struct Load {
+    name: &'static str,
+    partitions: i32,
+    programs: &'static [Program],
+}
+
+const LOADS: [Load; 2] = [
+    Load { name: LOAD, partitions: SENSORS, programs: &ON_ZOOKEEPER },
+    Load { name: SHARED_PARTITIONS, partitions: 5, programs: &[Program::Ours] },
+];
+
 /// The brokers of one program with their clients. The servers end before their cards are unmounted.
 struct Site<'a> {
     sensors: Vec<KafkaLoad>,
@@ -74,7 +87,8 @@ struct Figures {
 
 #[allow(clippy::print_stderr, reason = "the benchmark's output")]
 pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
-    if !plan.wants(Group::Disk, LOAD) {
+    let loads: Vec<_> = LOADS.iter().filter(|load| plan.wants(Group::Disk, load.name)).collect();
+    if loads.is_empty() {
         return Ok(());
     }
     if !nix::unistd::geteuid().is_root() {
@@ -88,36 +102,53 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         tls.key_store.display(),
         tls.trust_store.display()
     );
-    let programs = plan.programs(&ON_ZOOKEEPER);
-    let mut sites =
-        Each::try_new(&programs, |program| Site::start(plan, program, dir, &tls, &lines))?;
+    let mut all_sites = Vec::new();
+    for load in &loads {
+        let dir = dir.join(load.partitions.to_string());
+        let start = |program| Site::start(plan, program, &dir, &tls, &lines, load.partitions);
+        all_sites.push(Each::try_new(&plan.programs(load.programs), start)?);
+    }
 
     let started = Instant::now();
-    sites.try_map_mut(|program, site| {
-        let seconds = if program.is_java() { JVM_WARM_UP_SECONDS } else { OUR_WARM_UP_SECONDS };
-        site.warm_up(Duration::from_secs(plan.shrunk(seconds)))
-    })?;
+    for sites in &mut all_sites {
+        sites.try_map_mut(|program, site| {
+            let seconds = if program.is_java() { JVM_WARM_UP_SECONDS } else { OUR_WARM_UP_SECONDS };
+            site.warm_up(Duration::from_secs(plan.shrunk(seconds)))
+        })?;
+    }
     sleep_until(started + MIN_UPTIME);
     nix::unistd::sync();
 
-    // All clusters run at the same time, but get their records at different moments.
     let seconds = plan.shrunk(MEASURED_WRITE_BACKS) * WRITE_BACK_SECONDS;
-    let figures = [std::thread::scope(|scope| {
-        let mut start = Instant::now();
-        let threads = sites.try_map_mut(|_, site| {
-            start += INTERVAL / programs.len() as u32;
-            Ok(scope.spawn(move || site.measure(start, seconds)))
-        })?;
-        threads
-            .try_into_each(|_, thread| thread.join().map_err(|_| anyhow!("a sensor panicked"))?)
-    })?];
-
-    report.add_values(LOAD, RESIDENT, &figures, |one| one.largest_mib);
-    report.add_values(LOAD, CPU, &figures, |one| one.cpu_percent);
-    report.add_values(LOAD, COMPILERS, &figures, |one| one.compilers_percent);
-    report.add_values(LOAD, DAILY_WRITES, &figures, |one| one.daily_megabytes);
-    report.add_values(LOAD, P50, &figures, |one| one.median_ms);
+    for (load, figures) in loads.iter().zip(measure_together(&mut all_sites, seconds)?) {
+        let figures = [figures];
+        report.add_values(load.name, RESIDENT, &figures, |one| one.largest_mib);
+        report.add_values(load.name, CPU, &figures, |one| one.cpu_percent);
+        report.add_values(load.name, COMPILERS, &figures, |one| one.compilers_percent);
+        report.add_values(load.name, DAILY_WRITES, &figures, |one| one.daily_megabytes);
+        report.add_values(load.name, P50, &figures, |one| one.median_ms);
+    }
     Ok(())
+}
+
+/// Runs all clusters at the same time. They get their records at different moments.
+fn measure_together(all_sites: &mut [Each<Site>], seconds: u64) -> Result<Vec<Each<Figures>>> {
+    let count = all_sites.iter().flat_map(Each::iter).count() as u32;
+    std::thread::scope(|scope| {
+        let mut start = Instant::now();
+        let mut all_threads = Vec::new();
+        for sites in all_sites {
+            all_threads.push(sites.try_map_mut(|_, site| {
+                start += INTERVAL / count;
+                Ok(scope.spawn(move || site.measure(start, seconds)))
+            })?);
+        }
+
+        let join = |_, thread: ScopedJoinHandle<_>| {
+            thread.join().map_err(|_| anyhow!("a sensor panicked"))?
+        };
+        all_threads.into_iter().map(|threads| threads.try_into_each(join)).collect()
+    })
 }
 
 impl<'a> Site<'a> {
@@ -127,6 +158,7 @@ impl<'a> Site<'a> {
         dir: &Path,
         tls: &Tls,
         lines: &'a str,
+        partitions: i32,
     ) -> Result<Self> {
         let cards = (1..=SIZE).map(|id| Card::mount(dir.join(format!("{}-{id}", program.key()))));
         let cards: Vec<Card> = cards.collect::<Result<_>>()?;
@@ -147,21 +179,25 @@ impl<'a> Site<'a> {
         let cluster = Cluster::start_on(files.collect())?;
 
         let mut controller = cluster.controller(TOPIC)?;
-        controller.create(&kafka_load::topic(TOPIC, SENSORS, SIZE as i16, &[]))?;
-        cluster.await_in_sync(TOPIC, SENSORS)?;
+        controller.create(&kafka_load::topic(TOPIC, partitions, SIZE as i16, &[]))?;
+        cluster.await_in_sync(TOPIC, partitions)?;
         let metadata = controller.metadata(TOPIC)?;
 
         let connect = |id| Ok(KafkaLoad::over(tls.connect(tls_addr(id))?, TOPIC, -1));
+        let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         let mut sensors = Vec::new();
-        let mut partitions_by_leader = BTreeMap::<i32, Vec<i32>>::new();
-        for partition in metadata.topics.iter().flat_map(|topic| &topic.partitions) {
+        for partition in partitions.clone().cycle().take(SENSORS as usize) {
             let mut sensor = connect(partition.leader_id)?;
             sensor.partition = partition.partition_index;
             sensor.await_append()?;
-            partitions_by_leader.entry(partition.leader_id).or_default().push(sensor.partition);
             sensors.push(sensor);
         }
 
+        let mut partitions_by_leader = BTreeMap::<i32, Vec<i32>>::new();
+        for partition in partitions {
+            let led = partitions_by_leader.entry(partition.leader_id).or_default();
+            led.push(partition.partition_index);
+        }
         let member = Member::join(&connect, partitions_by_leader)?;
         let pids = cluster.brokers.iter().map(Side::pid).collect();
         Ok(Self { sensors, member, pids, _servers: (cluster, zookeeper), cards })

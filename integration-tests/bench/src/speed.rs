@@ -127,8 +127,18 @@ fn run_at_full_speed(
     sides: &mut Sides,
     batch_records: usize,
 ) -> Result<Vec<Each<Round>>> {
+    let batch = build_batch(batch_records)?;
+    let produce =
+        |load: &mut KafkaLoad, until| load.produce_batch(batch.clone(), REQUESTS_IN_FLIGHT, until);
+    warm_up(plan, sides, &produce)?;
+
+    let until = Until::Time(Duration::from_secs(plan.shrunk(FULL_SPEED_SECONDS)));
+    sides.rounds(plan.rounds.min(MAX_ROUNDS), |_, side| side.round(|load| produce(load, until)))
+}
+
+fn build_batch(records: usize) -> Result<Vec<u8>> {
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    for _ in 0..batch_records {
+    for _ in 0..records {
         builder.append(
             kafka_load::now_ms()?,
             None,
@@ -136,14 +146,7 @@ fn run_at_full_speed(
             std::iter::empty(),
         );
     }
-    let batch = builder.build()?;
-
-    let produce =
-        |load: &mut KafkaLoad, until| load.produce_batch(batch.clone(), REQUESTS_IN_FLIGHT, until);
-    warm_up(plan, sides, &produce)?;
-
-    let until = Until::Time(Duration::from_secs(plan.shrunk(FULL_SPEED_SECONDS)));
-    sides.rounds(plan.rounds.min(MAX_ROUNDS), |_, side| side.round(|load| produce(load, until)))
+    Ok(builder.build()?)
 }
 
 fn run_paced(plan: &Plan, sides: &mut Sides, requests_per_second: f64) -> Result<Vec<Each<Round>>> {

@@ -41,9 +41,10 @@ pub(crate) const HEADLINES: [Headline; 12] = [
 
 /// The rows of the manual's second table, which the chart does not have.
 #[rustfmt::skip]
-pub(crate) const DETAILS: [Headline; 10] = [
+pub(crate) const DETAILS: [Headline; 11] = [
     headline(returns::AFTER_POWER_CUT, returns::SECONDS, "six servers on simulated Pis: first write after a power cut", "s"),
     headline(returns::AFTER_SCRIPT, returns::SECONDS, "six servers on simulated Pis: first write after the stop script", "s"),
+    headline(sensors::SHARED_PARTITIONS, sensors::DAILY_WRITES, "50 sensors in five partitions: writes to a disk in a day", "MB"),
     headline(sensors::LOAD, P50, "50 sensors: median time until three replicas have a record", "ms"),
     headline(sensors::LOAD, sensors::COMPILERS, "50 sensors: further share of a core for a broker's JIT compilers", "%"),
     headline(kafka::SMALL_PRODUCE, P99, "produce 1 KB, 5 in flight: p99", "ms"),

@@ -18,7 +18,7 @@ use proto::kafka::messages::offset_commit::{
 };
 use proto::records::Batches;
 
-use super::{SENSORS, TOPIC};
+use super::TOPIC;
 use crate::groups::join_alone;
 use crate::measure::wait_for;
 
@@ -33,7 +33,8 @@ pub(super) struct Member {
     joined: JoinGroupResponse,
     /// Each thread fetches from one broker, until that broker ends.
     fetchers: Vec<JoinHandle<Result<Infallible>>>,
-    /// Each partition gets one record in each of these seconds.
+    partition_count: usize,
+    /// Each partition gets at least one record in each of these seconds.
     seconds: i64,
 }
 
@@ -43,6 +44,7 @@ impl Member {
         connect: &dyn Fn(i32) -> Result<KafkaLoad>,
         partitions_by_leader: BTreeMap<i32, Vec<i32>>,
     ) -> Result<Self> {
+        let partition_count = partitions_by_leader.values().map(Vec::len).sum();
         let mut any = connect(1)?;
         let find = FindCoordinatorRequest { key: GROUP.into(), ..Default::default() };
         let mut coordinator_id = -1;
@@ -55,7 +57,7 @@ impl Member {
         // A commit from outside of the group shows that the coordinator and its followers are ready.
         let mut coordinator = connect(coordinator_id)?;
         let outsider = JoinGroupResponse { generation_id: -1, ..Default::default() };
-        wait_for("a commit", || commit(&mut coordinator, &outsider, 0))?;
+        wait_for("a commit", || commit(&mut coordinator, &outsider, partition_count, 0))?;
         let joined = join_alone(&mut coordinator, &GROUP.into(), SESSION_TIMEOUT_MS)?;
 
         let mut fetchers = Vec::new();
@@ -63,7 +65,7 @@ impl Member {
             let leader = connect(id)?;
             fetchers.push(std::thread::spawn(move || follow(leader, &partitions)));
         }
-        Ok(Self { coordinator, joined, fetchers, seconds: 0 })
+        Ok(Self { coordinator, joined, fetchers, partition_count, seconds: 0 })
     }
 
     /// Sends the requests that are due after a further second of the load. Fails if a fetch has failed.
@@ -84,19 +86,27 @@ impl Member {
             ensure!(code == ErrorCode::NONE, "a heartbeat is refused: {code:?}");
         }
         if self.seconds % COMMIT_SECONDS == 0 {
-            wait_for("a commit", || commit(&mut self.coordinator, &self.joined, self.seconds))?;
+            wait_for("a commit", || {
+                commit(&mut self.coordinator, &self.joined, self.partition_count, self.seconds)
+            })?;
         }
         Ok(())
     }
 }
 
 /// Returns whether the coordinator has stored the offset for all partitions.
-fn commit(coordinator: &mut KafkaLoad, member: &JoinGroupResponse, offset: i64) -> Result<bool> {
-    let partitions = (0..SENSORS).map(|partition_index| OffsetCommitRequestPartition {
-        partition_index,
-        committed_offset: offset,
-        ..Default::default()
-    });
+fn commit(
+    coordinator: &mut KafkaLoad,
+    member: &JoinGroupResponse,
+    partition_count: usize,
+    offset: i64,
+) -> Result<bool> {
+    let partitions =
+        (0..partition_count as i32).map(|partition_index| OffsetCommitRequestPartition {
+            partition_index,
+            committed_offset: offset,
+            ..Default::default()
+        });
     let topic = OffsetCommitRequestTopic {
         name: TOPIC.into(),
         partitions: partitions.collect(),
@@ -112,7 +122,7 @@ fn commit(coordinator: &mut KafkaLoad, member: &JoinGroupResponse, offset: i64) 
 
     let answer = coordinator.call(7, &request)?;
     let results = answer.topics.iter().flat_map(|topic| &topic.partitions);
-    Ok(results.filter(|one| one.error_code == ErrorCode::NONE).count() == SENSORS as usize)
+    Ok(results.filter(|one| one.error_code == ErrorCode::NONE).count() == partition_count)
 }
 
 /// Reads partitions in a fetch session, in which a request names only the partitions that have moved.

@@ -4,11 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
+use harness::load::kafka_load::KafkaLoad;
 
 use super::link::{self, RoundTrip};
-use super::{MAX_ROUNDS, perf_test};
+use super::{MAX_ROUNDS, REQUESTS_IN_FLIGHT, build_batch, perf_test};
 use crate::cluster::{Cluster, SIZE};
 use crate::installation::{Installation, ON_ZOOKEEPER, start_coordinator};
+use crate::measure::{Measured, warm_up};
 use crate::plan::{Group, Plan};
 use crate::program::{Each, Program};
 use crate::report::Report;
@@ -22,6 +24,9 @@ pub(crate) struct Load {
     /// Apache's brokers need about half a minute for this many records.
     records: u64,
 }
+
+/// This many records fill `batch.size`.
+const DEFAULT_BATCH_RECORDS: usize = 16;
 
 const NEAR: Duration = Duration::from_millis(1);
 const FAR: Duration = Duration::from_millis(3);
@@ -49,6 +54,8 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
 
     let mut sites =
         Each::try_new(&plan.programs(&ON_ZOOKEEPER), |program| start(plan, program, dir))?;
+    warm_up_brokers(plan, &sites)?;
+
     for (index, load) in loads.into_iter().enumerate() {
         let topic = format!("load-{}", load.partitions);
         sites.try_map(|_, site| {
@@ -60,13 +67,27 @@ pub(crate) fn run(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
         let produce =
             |_, site: &mut Site| perf_test::run_tool(site.cluster.brokers[0].addr, &topic, records);
         if index == 0 {
-            // The first round warms the brokers up.
+            // This round warms up the code that only the real client reaches.
             sites.rounds(1, produce)?;
         }
         let rounds = sites.rounds(plan.rounds.min(MAX_ROUNDS), produce)?;
         perf_test::add_rows(report, load.name, &rounds);
     }
     Ok(())
+}
+
+/// Sends batches of the producer's default size without a delay, until the JVMs are warm.
+fn warm_up_brokers(plan: &Plan, sites: &Each<Site>) -> Result<()> {
+    let mut sides = sites.try_map(|_, Site { cluster, .. }| {
+        Ok(Measured::new(&cluster.brokers, cluster.producers("warm-up", SIZE)?))
+    })?;
+
+    let batch = build_batch(DEFAULT_BATCH_RECORDS)?;
+    let produce = |leaders: &mut Vec<KafkaLoad>, until| {
+        leaders.rotate_left(1);
+        leaders[0].produce_batch(batch.clone(), REQUESTS_IN_FLIGHT, until)
+    };
+    warm_up(plan, &mut sides, &produce)
 }
 
 fn start<'a>(plan: &'a Plan, program: Program, dir: &Path) -> Result<Site<'a>> {

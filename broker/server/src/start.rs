@@ -101,7 +101,8 @@ fn warnings(config: &KafkaConfig) -> [Vec<Problem>; 2] {
     others.extend(localhost_warning(config).map(|line| ProblemKind::Advertised.on_machine(line)));
 
     let of_machine = |line: String| ProblemKind::Setting.on_machine(line);
-    let ignored = jvm::ignored_option_notes(jvm::variables().filter_map(variable));
+    let of_jaas = proto_security::kafka::jaas::read_named_properties();
+    let ignored = jvm::ignored_option_notes(jvm::variables().filter_map(variable), &of_jaas);
     others.extend(ignored.into_iter().chain(monitor::exporter::check_files()).map(of_machine));
     let volatile = config.log_dirs.iter().filter_map(|dir| volatile_warning(dir, config));
     let volatile = volatile.chain(volatile_quorum_warning(config));

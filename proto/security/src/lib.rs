@@ -1,6 +1,8 @@
 //! TLS, Kerberos, OAuth and secrets, for both services and their clients.
 #![warn(clippy::match_bool)]
 
+mod credential;
+pub mod jaas;
 pub mod java_security;
 pub mod kafka;
 pub mod kerberos;

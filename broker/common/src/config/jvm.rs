@@ -34,9 +34,11 @@ const APPLIED: [&str; 11] = [
     "-Dzookeeper.server.realm=",
 ];
 
-/// A note for each variable that is set to options without a meaning here.
+/// A note for each variable that is set to options without a meaning here. `of_jaas` are the properties that the JAAS
+/// file names.
 pub fn ignored_option_notes(
     variables: impl IntoIterator<Item = (&'static str, String)>,
+    of_jaas: &[String],
 ) -> Vec<String> {
     let mut notes = Vec::new();
     for (name, options) in variables {
@@ -44,7 +46,9 @@ pub fn ignored_option_notes(
         let options = options.split_whitespace();
         let options = options.map(|option| option.trim_matches(['"', '\'']));
         let is_applied = |option: &str| {
-            APPLIED.iter().any(|begin| option.starts_with(begin)) || Agent::parse(option).is_some()
+            APPLIED.iter().any(|begin| option.starts_with(begin))
+                || of_jaas.iter().any(|name| java_options::property(option, name).is_some())
+                || Agent::parse(option).is_some()
         };
         let is_ignored = |option: &&str| !option.is_empty() && !is_applied(option);
         let options: Vec<&str> = options.filter(is_ignored).collect();
@@ -81,12 +85,14 @@ mod tests {
             ("KAFKA_HEAP_OPTS", " \"-Xmx1G  -Xms1G\" ".to_owned()),
             (
                 "KAFKA_OPTS",
-                format!("{agent} -Djava.security.auth.login.config=/j -Djute.maxbuffer=4194304"),
+                format!(
+                    "{agent} -Djava.security.auth.login.config=/j -Dpin=1 -Djute.maxbuffer=4194304"
+                ),
             ),
             ("KAFKA_JMX_OPTS", String::new()),
             ("JMX_PORT", "9999".to_owned()),
         ];
-        let notes = ignored_option_notes(variables);
+        let notes = ignored_option_notes(variables, &["pin".to_owned()]);
         assert_eq!(notes.len(), 3);
         assert!(notes[0].ends_with("are ignored: -Xmx1G -Xms1G"), "{notes:?}");
         assert!(!notes[1].contains("javaagent") && notes[1].contains("64 MB"));

@@ -2,7 +2,7 @@
 
 use proto::sasl::Mechanism;
 use proto_client::kafka_client::{InvalidLogin, Login};
-use proto_security::kafka::jaas::JaasFileError;
+use proto_security::jaas::JaasFileError;
 use proto_security::kafka::ssl;
 use proto_security::kerberos::KerberosError;
 use proto_security::oauth::Problem;

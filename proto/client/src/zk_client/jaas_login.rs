@@ -1,11 +1,14 @@
 //! The login of a client as the properties of a Java machine and its JAAS file have it (Java: `ZKClientConfig`,
 //! `ZooKeeperSaslClient`).
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::fmt;
 
-use proto::java::jaas::{self, JaasError, JaasFile, ModuleError};
-use proto::java::text::{decode, is_word};
+use proto::java::jaas::{ModuleError, path_of};
+use proto::java::text::is_word;
 use proto::zk::client::Login;
+use proto_runtime::process::java_options::property;
+use proto_security::jaas::{self, JaasFileError};
 use proto_security::kerberos::{Account, KerberosError};
 
 use super::handle::ClientConfig;
@@ -14,10 +17,8 @@ use super::kerberos_login::{KerberosLogin, ServerPrincipal};
 /// A JAAS file that gives no login. No text has a password.
 #[derive(Debug, thiserror::Error)]
 pub enum JaasLoginError {
-    #[error("{path} (java.security.auth.login.config): {error}")]
-    Unreadable { path: String, error: std::io::Error },
     #[error(transparent)]
-    Malformed(#[from] JaasError),
+    File(#[from] JaasFileError),
     #[error("{path}: the section {section} {error}")]
     Incomplete { path: String, section: String, error: ModuleError },
     #[error(transparent)]
@@ -40,6 +41,18 @@ pub struct LoginProperties {
     /// `zookeeper.fips-mode=true`, which forbids DIGEST-MD5
     is_fips: bool,
     server: ServerPrincipal,
+    /// The file can name any property as `${NAME}`.
+    all: Values,
+}
+
+/// Properties by their names. Any value may be a password.
+#[derive(Default, PartialEq, Eq)]
+struct Values(BTreeMap<String, String>);
+
+impl fmt::Debug for Values {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.keys()).finish()
+    }
 }
 
 impl LoginProperties {
@@ -49,15 +62,17 @@ impl LoginProperties {
         for option in options.split_ascii_whitespace() {
             // docker --env-file leaves quotes around a value
             let definition = option.trim_matches(['"', '\'']).strip_prefix("-D");
-            if let Some((key, value)) = definition.and_then(|d| d.split_once('=')) {
-                properties.set_property(key, value);
+            if let Some((key, _)) = definition.and_then(|d| d.split_once('=')) {
+                properties.set_property(key, &property(option, key).unwrap_or_default());
             }
         }
         properties
     }
 
-    /// Takes a property if it is about the login; a later one counts more.
+    /// Takes a property; a later one counts more.
     pub fn set_property(&mut self, key: &str, value: &str) {
+        self.all.0.insert(key.to_owned(), value.to_owned());
+
         let text = || Some(value.to_owned()).filter(|text| !text.is_empty());
         match key {
             "java.security.auth.login.config" => self.file = text(),
@@ -89,17 +104,8 @@ impl LoginProperties {
             return Ok(());
         };
 
-        let path = jaas::path_of(location);
-        let bytes = std::fs::read(Path::new(path))
-            .map_err(|error| JaasLoginError::Unreadable { path: path.to_owned(), error })?;
-        let home = |name: &str| {
-            if name == "user.home" {
-                proto_runtime::process::console::env_var("HOME")
-            } else {
-                None
-            }
-        };
-        let file = JaasFile::parse(path, &decode(&bytes), home)?;
+        let path = path_of(location);
+        let file = jaas::read(path, |name| self.all.0.get(name).cloned())?;
         let section = self.section();
         let Some([module, ..]) = file.section(section) else {
             return Ok(());
@@ -170,5 +176,21 @@ mod tests {
             assert!(why.contains(part), "{why}");
         }
         assert_eq!(login("-Djava.security.auth.login.config="), Ok(None));
+    }
+
+    #[test]
+    fn each_section_can_name_a_property() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "KafkaServer { M required user_alice=\"${alice}\"; };\n\
+                    Client { M required username=bob password=\"${bob}\"; };";
+        std::fs::write(&file, text).unwrap();
+        let path = file.path().display();
+        let options = format!("-Djava.security.auth.login.config={path} -Dalice=a -Dbob='secret'");
+        let properties = LoginProperties::from_options(&options);
+
+        let mut client = ClientConfig::new("localhost", std::time::Duration::ZERO);
+        properties.apply(&mut client).unwrap();
+        assert_eq!(client.login.unwrap().password, "secret");
+        assert!(!format!("{properties:?}").contains("secret"));
     }
 }

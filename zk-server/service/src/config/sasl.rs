@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use proto::java::jaas::{JaasFile, LoginModule};
+use proto::java::jaas::LoginModule;
 use proto::java::text::is_word;
 use proto::zk::client::Login;
 use proto_security::kerberos::{Account, Rules, Service};
@@ -47,7 +47,7 @@ fn read_section(
     };
 
     let properties: BTreeMap<String, String> = set.system_properties().into_iter().collect();
-    let parsed = JaasFile::parse(file, text, |name| properties.get(name).cloned())
+    let parsed = proto_security::jaas::parse(file, text, |name| properties.get(name).cloned())
         .map_err(|error| ConfigError::security(format!("{error}.")))?;
     let Some(modules @ [module, ..]) = parsed.section(section) else {
         return Ok(None);

@@ -1,6 +1,6 @@
 //! A configuration made of files, made again when their contents change (Java: `FileChangeWatcher`, which misses
 //! the links that Kubernetes swaps). Bad files leave the previous configuration in use. A new certificate that would not work
-//! leaves only the previous one in use, and each look judges it again.
+//! leaves only the previous one in use, and each look judges it again. Each look also chooses again among several keys.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -58,16 +58,13 @@ impl<C> Current<C> {
     }
 }
 
-/// The content of the files, while their certificate may not replace the current one.
-struct Waiting {
-    material: Material,
-    reason: String,
-}
-
 struct Watched {
     /// with the texts that providers have supplied at the last request
     settings: Settings,
-    waiting: Option<Waiting>,
+    /// the last good content of the files
+    material: Material,
+    /// the reason why its certificate may not replace the current one
+    waiting: Option<String>,
     /// of the files that were read last, good or bad
     digest: Vec<u8>,
     /// certificates that were warned about, with the days left at that time
@@ -86,9 +83,10 @@ impl<C: Send + Sync + 'static> Live<C> {
         let digest = hash_files(&settings);
         let name = name.into();
         let material = read(&name, &settings)?;
-        let current = Current::new(make(&settings, &material)?, material);
+        let current = Current::new(make(&settings, &material)?, material.clone());
         let watched = Watched {
             settings: settings.clone(),
+            material,
             waiting: None,
             digest,
             warned: Vec::new(),
@@ -164,7 +162,7 @@ impl<C: Send + Sync + 'static> Live<C> {
         watched.settings = settings;
         self.log_read_files();
 
-        let kept = watched.waiting.as_ref().map(|waiting| waiting.reason.clone());
+        let kept = watched.waiting.clone();
         kept.map_or(Ok(()), |reason| Err(TlsError::KeptCertificate(reason)))
     }
 
@@ -180,13 +178,13 @@ impl<C: Send + Sync + 'static> Live<C> {
             .keys
             .first()
             .and_then(|own| find_regression(&self.settings, &own.cert, &material, now()));
-        let waiting = regression.zip(self.settings.key_store.as_ref()).map(|(fault, store)| Waiting {
-            material: material.clone(),
-            reason: format!(
+        let waiting = regression.zip(self.settings.key_store.as_ref()).map(|(fault, store)| {
+            format!(
                 "the running server keeps its former certificate instead of the one in {}, because the new {fault}",
                 store.source.name()
-            ),
+            )
         });
+        let offered = material.clone();
         if waiting.is_some() {
             material.keys.clone_from(&former.keys);
         }
@@ -195,14 +193,15 @@ impl<C: Send + Sync + 'static> Live<C> {
         self.log_new_certificates(&former.own, &current.own);
         self.current.store(Arc::new(current));
 
-        let reason = waiting.as_ref().map(|waiting| waiting.reason.as_str());
-        if reason != watched.waiting.as_ref().map(|waiting| waiting.reason.as_str()) {
+        let reason = waiting.as_deref();
+        if reason != watched.waiting.as_deref() {
             kept::set(&self.name, reason);
             if let Some(reason) = reason {
                 tracing::warn!("{}: {reason}. A start takes the new one as it is", self.name);
             }
         }
         watched.waiting = waiting;
+        watched.material = offered;
         Ok(())
     }
 
@@ -241,9 +240,15 @@ impl<C: Send + Sync + 'static> Live<C> {
                     self.name
                 ),
             }
-        } else if let Some(material) = watched.waiting.as_ref().map(|one| one.material.clone()) {
-            // The dates of either certificate may have come.
-            is_new = self.install(material, &mut watched).is_ok() && watched.waiting.is_none();
+        } else {
+            // The validity of a certificate may have begun or ended.
+            let mut material = watched.material.clone();
+            if material.rank_keys(self.settings.weak) || watched.waiting.is_some() {
+                is_new = self.install(material, &mut watched).is_ok() && watched.waiting.is_none();
+            }
+            if let (true, Some(own)) = (is_new, self.current.load().own.first()) {
+                tracing::info!("{}: now showing the certificate {}", self.name, own.subject);
+            }
         }
 
         let of_lists = self.current.load().peers.list_warnings(now());
@@ -288,16 +293,26 @@ impl<C: Send + Sync + 'static> Live<C> {
         lines
     }
 
+    /// The time until the next look, which is earlier if one of the own certificates ends before it.
+    fn pause(&self) -> Duration {
+        let now = now();
+        let current = self.current.load();
+        let left = current.own.iter().filter_map(|own| u64::try_from(own.not_after - now).ok());
+        left.map(|seconds| Duration::from_secs(seconds + 1)).fold(INTERVAL, Duration::min)
+    }
+
     /// Looks every ten seconds, until the last handle is gone.
     pub fn spawn_reloader(self: &Arc<Self>) {
         let weak: Weak<Self> = Arc::downgrade(self);
         tokio::spawn(async move {
             while let Some(live) = weak.upgrade() {
                 // Files may lie on a disk that takes its time.
-                if tokio::task::spawn_blocking(move || live.reload_if_changed()).await.is_err() {
-                    return;
-                }
-                tokio::time::sleep(INTERVAL).await;
+                let look = tokio::task::spawn_blocking(move || {
+                    live.reload_if_changed();
+                    live.pause()
+                });
+                let Ok(pause) = look.await else { return };
+                tokio::time::sleep(pause).await;
             }
         });
     }

@@ -262,8 +262,6 @@ impl Settings {
                     notes.push(format!("{name} {why}; its other keys are used"));
                 }
 
-                // The first key that fits a handshake is used. Java prefers one whose certificate is valid.
-                keys.sort_by_cached_key(|key| super::own::count_faults(&key.cert, self.weak));
                 keys
             }
             None => Vec::new(),
@@ -299,7 +297,9 @@ impl Settings {
         let anchors = trusted.clone().unwrap_or_default();
         let peers = PeerCheck::new(self.trust_store_name(), anchors, self.weak, &self.revocation)
             .map_err(TlsError::CrlFile)?;
-        Ok(Material { peers: Arc::new(peers), keys, trusted, notes })
+        let mut material = Material { peers: Arc::new(peers), keys, trusted, notes };
+        material.rank_keys(self.weak);
+        Ok(material)
     }
 
     fn trust_store_name(&self) -> String {
@@ -399,6 +399,14 @@ impl Settings {
 }
 
 impl Material {
+    /// Puts the key with the fewest faults at this moment first, and returns whether the order has changed. The first key
+    /// that fits a handshake is used, and Java prefers one whose certificate is valid.
+    pub(super) fn rank_keys(&mut self, weak: WeakAlgorithms) -> bool {
+        let before = self.keys.clone();
+        self.keys.sort_by_cached_key(|key| super::own::count_faults(&key.cert, weak));
+        !self.keys.iter().zip(&before).all(|(now, before)| Arc::ptr_eq(now, before))
+    }
+
     /// Own certificates, and the trusted ones.
     pub(super) fn summaries(&self) -> (Vec<Summary>, Vec<Summary>) {
         let own = self.keys.iter().filter_map(|own| own.cert.first());

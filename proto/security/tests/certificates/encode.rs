@@ -119,6 +119,8 @@ pub(crate) struct Draft {
     pub(crate) hash: Hash,
     pub(crate) serial: u32,
     pub(crate) years: (u32, u32),
+    /// an end that replaces the second year
+    pub(crate) end: Option<jiff::Timestamp>,
     /// A certificate without any has version 1.
     pub(crate) extensions: Extensions,
 }
@@ -134,6 +136,7 @@ impl Draft {
             hash: Hash::Sha256,
             serial: 1,
             years: (2020, 2120),
+            end: None,
             extensions: Extensions::new(),
         };
         root.with(BASIC_CONSTRAINTS, authority_constraints(None))
@@ -165,12 +168,14 @@ impl Draft {
     /// The signed part. Unlike most signatures it is the same in each run.
     pub(crate) fn content(&self) -> Vec<u8> {
         let version = (!self.extensions.is_empty()).then(|| value(0xa0, &integer(2)));
+        let end = self.end.map(|end| end.strftime("%Y%m%d%H%M%SZ").to_string());
+        let end = end.map_or_else(|| new_year(self.years.1), |end| value(0x18, end.as_bytes()));
         sequence(&[
             version.unwrap_or_default(),
             integer(self.serial),
             self.signer.algorithm(self.hash),
             self.issuer.clone(),
-            sequence(&[new_year(self.years.0), new_year(self.years.1)]),
+            sequence(&[new_year(self.years.0), end]),
             self.subject.clone(),
             self.key.public.clone(),
             encode_extensions(0xa3, &self.extensions),

@@ -1,6 +1,8 @@
 //! A working certificate is replaced only by one that works, and a chain has the authority that has signed it.
 
-use proto_security::tls::{Audience, Settings};
+use std::time::Duration;
+
+use proto_security::tls::{Audience, Settings, Source};
 
 use crate::encode::{Draft, EXTENDED_USAGE, oid, pem, sequence};
 use crate::handshakes::{acceptor, settings, shake_hands};
@@ -73,6 +75,27 @@ async fn trust_store_applies_while_the_certificate_stays() {
         |authority: &Draft| settings(&[&authority.leaf("client", key("p256", 2))], &root());
     shake_hands(&server, client(&next_root)).await.unwrap();
     shake_hands(&server, client(&root())).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn successor_in_the_same_store_is_shown_when_a_certificate_ends() {
+    let (root, successor) = (root(), current());
+    let former = root.leaf("former", key("p256", 2));
+    let former = Draft { end: Some(jiff::Timestamp::now() + Duration::from_secs(2)), ..former };
+    let mut both = settings(&[&former, &successor], &root);
+    if let Source::Text { pem: text, .. } = &mut both.key_store.as_mut().unwrap().source {
+        text.push_str(&pem("PRIVATE KEY", &successor.key.pkcs8));
+    }
+
+    let server = acceptor(both);
+    server.live().spawn_reloader();
+    let replaced = async {
+        while !server.live().certificates()[0].subject.contains("localhost") {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(600), replaced).await.unwrap();
+    shake_hands(&server, settings(&[&current()], &root)).await.unwrap();
 }
 
 #[tokio::test]

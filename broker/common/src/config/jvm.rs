@@ -20,9 +20,16 @@ const INSTEAD: &[(&str, &str)] = &[
 ];
 
 /// Beginnings of the options that count here as well.
-const APPLIED: [&str; 11] = [
+const APPLIED: [&str; 18] = [
     "-Dcom.sun.net.ssl.checkRevocation=",
     "-Dcom.sun.security.enableCRLDP=",
+    "-Dhttp.nonProxyHosts=",
+    "-Dhttp.proxyHost=",
+    "-Dhttp.proxyPort=",
+    "-Dhttps.proxyHost=",
+    "-Dhttps.proxyPort=",
+    "-DproxyHost=",
+    "-DproxyPort=",
     "-Djava.net.preferIPv4Stack=",
     "-Doauth.",
     "-Dzookeeper.client.secure=",
@@ -86,7 +93,7 @@ mod tests {
             (
                 "KAFKA_OPTS",
                 format!(
-                    "{agent} -Djava.security.auth.login.config=/j -Dpin=1 -Djute.maxbuffer=4194304"
+                    "{agent} -Djava.security.auth.login.config=/j -Dpin=1 -Dhttps.proxyHost=p -Djute.maxbuffer=4194304"
                 ),
             ),
             ("KAFKA_JMX_OPTS", String::new()),

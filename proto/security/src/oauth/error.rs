@@ -5,7 +5,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use proto::sasl::UnsecuredOptionError;
 
-use super::endpoint::{ALLOWED_URLS, MAX_BODY_BYTES};
+use super::endpoint::{ALLOWED_URLS, MAX_BODY_BYTES, MAX_REDIRECTS};
 use super::{Handler, token_source};
 use crate::SharedError;
 use crate::kafka::ssl::SslError;
@@ -123,17 +123,34 @@ pub(super) enum RequestCause {
     Unreachable(SharedError),
     #[error("cannot connect: {0}")]
     Untrusted(SharedError),
+    #[error("the proxy {host}:{port}: {error}")]
+    Proxy { host: String, port: u16, error: SharedError },
+    /// `target` is without its query, which may have a secret.
+    #[error("the redirect to {target:?} is not followed: {why}")]
+    Redirect { target: String, why: RedirectRefusal },
     #[error("no answer within {} ms", .0.as_millis())]
     Timeout(Duration),
     #[error(transparent)]
     Http(SharedError),
     #[error("the answer cannot be read: {0}")]
     Body(SharedError),
-    /// `details` are the target of a redirection, or the error of RFC 6749, section 5.2.
+    /// `details` are the error of RFC 6749, section 5.2.
     #[error("the answer is {status}{}", quote_each(.details))]
     Status { status: StatusCode, details: Vec<String> },
     #[error("the answer has no access_token")]
     NoAccessToken,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(super) enum RedirectRefusal {
+    #[error("it is not a plain URL of the same scheme")]
+    Target,
+    #[error("the client's secret goes only to the configured host and port")]
+    Secret,
+    #[error("-D{ALLOWED_URLS} does not list this URL")]
+    NotAllowed,
+    #[error("{MAX_REDIRECTS} redirects have preceded it")]
+    Count,
 }
 
 fn quote_each(texts: &[String]) -> String {
@@ -146,7 +163,8 @@ impl RequestError {
         use RequestCause::*;
         match &self.cause {
             LongFile | UnreadableFile(_) | Task(_) | Untrusted(_) | NoAccessToken => true,
-            Unreachable(_) | Timeout(_) | Http(_) | Body(_) => false,
+            Redirect { .. } => true,
+            Unreachable(_) | Proxy { .. } | Timeout(_) | Http(_) | Body(_) => false,
             Status { status, .. } => {
                 let is_busy =
                     [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(status);

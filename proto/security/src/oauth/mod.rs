@@ -5,6 +5,7 @@
 //! | `endpoint` | a `file:`, `http:` or `https:` URL, and requests to it | `HttpURLConnection` |
 //! | `error` | faults of settings and of requests | |
 //! | `key_set` | a provider's public keys, and signatures. Pure | `JsonWebKeySet` |
+//! | `route` | the proxy for a URL, and the target of a redirect. Pure | `DefaultProxySelector` |
 //! | `validator` | a listener's check of tokens, with keys that are kept current | `OAuthBearerValidatorCallbackHandler` |
 //! | `token_source` | a client's tokens | `OAuthBearerLoginCallbackHandler` |
 //! | `strimzi` | the options `oauth.*` as settings of those two | the handlers of strimzi-kafka-oauth |
@@ -16,6 +17,7 @@
 mod endpoint;
 mod error;
 mod key_set;
+mod route;
 mod strimzi;
 mod token_source;
 mod validator;

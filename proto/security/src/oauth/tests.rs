@@ -1,5 +1,7 @@
 //! Key sets, claims and URLs, also damaged ones.
 
+use std::sync::{Arc, Mutex};
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use proto::java::jaas::parse_value;
@@ -8,9 +10,9 @@ use proto::sasl::{UnsecuredLogin, UnsecuredValidator};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
-use super::endpoint::{Endpoint, form_encode};
+use super::endpoint::{Endpoint, form_encode, open_tunnel};
 use super::token_source::Schedule;
 use super::*;
 
@@ -236,4 +238,99 @@ async fn valid_token_outlasts_a_failing_provider() {
         }
     };
     tokio::time::timeout(Duration::from_secs(60), replaced).await.unwrap();
+}
+
+/// The heads of the requests that a server has had, in lower case.
+type Heads = Arc<Mutex<Vec<String>>>;
+
+/// Starts a server that answers `/to/STATUS/LOCATION` with that redirect, `/loop` with itself, and a tunnel to port 2
+/// with 407.
+async fn start_server() -> (String, Heads) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let heads = Heads::default();
+    let seen = heads.clone();
+    tokio::spawn(async move {
+        loop {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut head = Vec::new();
+            while !head.ends_with(if head.starts_with(b"POST") { b"form" } else { b"\r\n\r\n" }) {
+                assert_ne!(stream.read_buf(&mut head).await.unwrap(), 0);
+            }
+            let head = String::from_utf8(head).unwrap().to_lowercase();
+            let target = head.split(' ').nth(1).unwrap();
+            let answer = match target.strip_prefix("/to/").and_then(|rest| rest.split_once('/')) {
+                Some((status, location)) => format!("{status} \r\nLocation: {location}\r\n\r\n"),
+                None if target == "/loop" => "302 \r\nLocation: loop\r\n\r\n".to_owned(),
+                None if target.ends_with(":2") => "407 Who\r\n\r\n".to_owned(),
+                None => "200 \r\n\r\nbody".to_owned(),
+            };
+            seen.lock().unwrap().push(head);
+            stream.write_all(format!("HTTP/1.0 {answer}").as_bytes()).await.unwrap();
+        }
+    });
+    (url, heads)
+}
+
+/// Returns the body or the error of a request with a secret.
+async fn read(url: &str, form: Option<&str>, options: &str, allowed: Option<&str>) -> String {
+    let tls = || Err(Problem::Scheme);
+    let mut endpoint = Endpoint::parse(url, [Duration::from_secs(600); 2], tls).unwrap();
+    if let Endpoint::Http(server) = &mut endpoint {
+        server.java_options = options.to_owned();
+        server.allowed_urls = allowed.map(str::to_owned);
+    }
+    match endpoint.read(Some("secret"), form).await {
+        Ok(body) => String::from_utf8_lossy(&body).into_owned(),
+        Err(error) => error.to_string(),
+    }
+}
+
+#[tokio::test]
+async fn redirects_take_no_secret_to_another_server() {
+    let ((own, own_heads), (other, other_heads)) = (start_server().await, start_server().await);
+    let read =
+        async |path: &str, form, allowed| read(&format!("{own}{path}"), form, "", allowed).await;
+
+    assert_eq!(read("/to/307//token", Some("form"), None).await, "body");
+    let head = own_heads.lock().unwrap().pop().unwrap();
+    assert!(head.starts_with("post /token ") && head.contains("authorization: secret"), "{head}");
+
+    let (away, keys) = (format!("/to/302/{other}/keys"), format!("{other}/keys"));
+    for (path, form, allowed, part) in [
+        (&*away, Some("form"), None, "secret goes only to"),
+        (&away, None, Some(&*own), "allowed.urls does not list"),
+        (&away.replace("http:", "https:"), None, None, "same scheme"),
+        ("/loop", None, None, "5 redirects"),
+    ] {
+        let error = read(path, form, allowed).await;
+        assert!(error.contains(part), "{error}");
+    }
+    assert!(other_heads.lock().unwrap().is_empty());
+
+    assert_eq!(read(&away, None, Some(&keys)).await, "body");
+    let head = other_heads.lock().unwrap().pop().unwrap();
+    assert!(head.starts_with("get /keys ") && !head.contains("secret"), "{head}");
+}
+
+#[tokio::test]
+async fn proxy_gets_the_whole_url_or_a_request_for_a_tunnel() {
+    let (proxy, heads) = start_server().await;
+    let port = proxy.rsplit(':').next().unwrap();
+    let options = format!("-DproxyHost=127.0.0.1 -DproxyPort={port} -Dhttp.nonProxyHosts=");
+
+    assert_eq!(read("http://127.0.0.1:1/keys", None, &options, None).await, "body");
+    let head = heads.lock().unwrap().pop().unwrap();
+    assert!(head.starts_with("get http://127.0.0.1:1/keys "), "{head}");
+
+    let mut stream = TcpStream::connect(format!("127.0.0.1:{port}")).await.unwrap();
+    open_tunnel(&mut stream, &"https://localhost/keys".parse().unwrap()).await.unwrap();
+    let mut behind_head = String::new();
+    stream.read_to_string(&mut behind_head).await.unwrap();
+    assert_eq!(behind_head, "body");
+    assert!(heads.lock().unwrap().pop().unwrap().starts_with("connect localhost:443 "));
+
+    let mut stream = TcpStream::connect(format!("127.0.0.1:{port}")).await.unwrap();
+    let refused = open_tunnel(&mut stream, &"https://localhost:2/".parse().unwrap()).await;
+    assert!(refused.unwrap_err().to_string().contains("407 Who"));
 }

@@ -433,7 +433,7 @@ async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {
 
     let clock_note = ClockNote::read(&log_dirs.paths().collect::<Vec<_>>(), now_ms());
     let logs = open_logs(log_dirs, id, &config, &overrides).await?;
-    proto_security::tls::kept::report_in(&first_dir);
+    proto_security::notes::report_in(&first_dir);
     proto_status::history::open(&first_dir, &format!("broker {id}"));
     let failures = logs.watch_failed_dirs();
     boot.set_failed_dirs(failures.clone());

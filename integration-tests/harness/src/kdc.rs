@@ -1,7 +1,7 @@
 //! A Kerberos KDC of a test: Debian's `krb5kdc` with its files in a folder, on a loopback port.
 #![allow(clippy::disallowed_methods, reason = "writes files of a test, starts the KDC")]
 
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -40,7 +40,7 @@ impl Kdc {
             let keytab = kdc.keytab(name);
             script += &format!("addprinc -randkey {entry}\nktadd -k {} {name}\n", keytab.display());
         }
-        run(kdc.command("/usr/sbin/kadmin.local"), script.as_bytes()).success();
+        kdc.administer(&script);
         kdc.start();
         Some(kdc)
     }
@@ -86,6 +86,32 @@ impl Kdc {
 
     pub fn stop(&mut self) {
         self.process = None;
+    }
+
+    /// Stops the KDC. The returned socket takes its connections, and never answers.
+    pub fn fall_silent(&mut self) -> TcpListener {
+        self.stop();
+        TcpListener::bind(self.port.addr()).expect("the port of the KDC")
+    }
+
+    /// Runs these lines of `kadmin`.
+    #[track_caller]
+    pub fn administer(&self, script: &str) {
+        run(self.command("/usr/sbin/kadmin.local"), script.as_bytes()).success();
+    }
+
+    /// Gives a principal a new key, and returns a new keytab with only that key.
+    #[track_caller]
+    pub fn change_key(&self, principal: &str) -> PathBuf {
+        let keytab = self.keytab(principal).with_extension("new");
+        self.administer(&format!("ktadd -k {} {principal}\n", keytab.display()));
+        keytab
+    }
+
+    /// The number of lines in the KDC's log that have all these parts.
+    pub fn count_lines(&self, parts: &[&str]) -> usize {
+        let log = self.process.as_ref().map(Process::log).unwrap_or_default();
+        log.lines().filter(|line| parts.iter().all(|part| line.contains(part))).count()
     }
 
     /// The `krb5.conf` of clients and servers.

@@ -37,7 +37,7 @@ pub const PROGRAM: &str = "/opt/container/claim-folders";
 const FORMER_OWNERS: [u32; 2] = [0, 1001];
 /// The entries that ZooKeeper has in a folder, which other programs may share. A broker shares its folder with none.
 const ZOOKEEPER_NAMES: &str = "version-2 myid conf initialize zookeeper_server.pid kept-certificates \
-    .why-history .why-history.1 .refused-data";
+    failed-logins .why-history .why-history.1 .refused-data";
 /// The folders in which the images keep data.
 const DATA_FOLDERS: &str = "/data /datalog /var/lib/zookeeper /var/lib/kafka /bitnami /kafka /zookeeper/data /zookeeper/txns \
     /opt/zookeeper/data /opt/zookeeper-3.4.13/data";

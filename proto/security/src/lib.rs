@@ -6,6 +6,7 @@ pub mod jaas;
 pub mod java_security;
 pub mod kafka;
 pub mod kerberos;
+pub mod notes;
 pub mod oauth;
 pub mod password_encoder;
 pub mod secrets;

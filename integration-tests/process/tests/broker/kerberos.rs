@@ -8,13 +8,14 @@ use std::process::Command;
 use harness::broker::{BrokerConfig, Cluster, RawKafka};
 use harness::java_or_skip;
 use harness::kdc::Kdc;
-use harness::proc::{Finished, Port, binary, repo_root, run, wait_until};
+use harness::proc::{Finished, Port, Process, binary, repo_root, run, wait_until};
 use harness::zk::{Kind, ZkConfig};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::sasl_authenticate::SaslAuthenticateRequest;
 use proto::kafka::messages::sasl_handshake::SaslHandshakeRequest;
 
 const BROKER: &str = "kafka/localhost";
+const ZOOKEEPER: &str = "zookeeper/localhost";
 
 fn tool(options: &str, arguments: &str, stdin: &str) -> Finished {
     let mut command = Command::new(binary("kafka-tools"));
@@ -188,4 +189,161 @@ fn brokers_of_both_kinds_log_in_with_kerberos() {
         assert!(!log.contains("Failed authentication"), "{log}");
         assert!(!log.contains("Failed re-authentication"), "{log}");
     }
+}
+
+/// A ZooKeeper that demands tickets, and a broker with a keytab for it and for a second listener.
+struct Servers {
+    zookeeper: ZkConfig,
+    broker: BrokerConfig,
+    options: String,
+    secured: Port,
+}
+
+impl Servers {
+    fn new(dir: &Path, kdc: &Kdc) -> Self {
+        let (of_zookeeper, own) = (kdc.module(ZOOKEEPER), kdc.module(BROKER));
+        let sections = format!(
+            "Server {{ {of_zookeeper} }};\nClient {{ {own} }};\nKafkaServer {{ {own} }};\n"
+        );
+        let [(jaas, file), (krb5, path)] = kdc.properties("servers", &sections);
+        let zookeeper = ZkConfig::new(&dir.join("zk"))
+            .line("authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider")
+            .line("sessionRequireClientSASLAuth=true")
+            .property(jaas, &file)
+            .property(krb5, &path);
+
+        let lines = ["connections.max.reauth.ms=2000"];
+        let broker = BrokerConfig::new(&dir.join("b"), 0, &zookeeper.connect_string(), &lines);
+        let secured = Port::reserve();
+        let listeners =
+            format!("PLAINTEXT://{},SASL_PLAINTEXT://{}", broker.addr(), secured.addr());
+        append(&dir.join("b/server.properties"), &format!("listeners={listeners}"));
+        Self { zookeeper, broker, options: kdc.options("servers", &sections), secured }
+    }
+
+    fn start_broker(&self) -> Process {
+        self.broker.start_with(&[("KAFKA_OPTS", Path::new(&self.options))])
+    }
+
+    /// Succeeds only when the broker has a session with ZooKeeper.
+    fn create_topic(&self, name: &str) {
+        let server = self.broker.addr();
+        let create = format!(
+            "kafka-topics --bootstrap-server {server} --create --if-not-exists --topic {name}"
+        );
+        wait_until("the broker's session", || tool("", &create, "").status.success());
+    }
+}
+
+fn count_first_tickets(kdc: &Kdc, principal: &str) -> usize {
+    kdc.count_lines(&["AS_REQ", "ISSUE", &format!(" {principal}@")])
+}
+
+#[test]
+fn ticket_that_zookeeper_refuses_is_replaced() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(kdc) = Kdc::start_or_skip(dir.path(), &[BROKER, ZOOKEEPER]) else {
+        return;
+    };
+    let servers = Servers::new(dir.path(), &kdc);
+    let zookeeper = servers.zookeeper.start_ours();
+    let _broker = servers.start_broker();
+    servers.create_topic("before");
+    assert_eq!(count_first_tickets(&kdc, BROKER), 1);
+
+    std::fs::rename(kdc.change_key(ZOOKEEPER), kdc.keytab(ZOOKEEPER)).unwrap();
+    drop(zookeeper);
+    let _zookeeper = servers.zookeeper.start_ours();
+    servers.create_topic("after");
+    assert_eq!(count_first_tickets(&kdc, BROKER), 2);
+}
+
+#[test]
+fn ticket_stays_in_use_while_its_successor_waits_for_a_silent_kdc() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(mut kdc) = Kdc::start_or_skip(dir.path(), &[BROKER, ZOOKEEPER]) else {
+        return;
+    };
+    let servers = Servers::new(dir.path(), &kdc);
+    let zookeeper = servers.zookeeper.start_ours();
+    let _broker = servers.start_broker();
+    servers.create_topic("before");
+
+    // A refusal starts the refresh, so the test need not wait for most of a lifetime.
+    let former = std::fs::read(kdc.keytab(ZOOKEEPER)).unwrap();
+    std::fs::rename(kdc.change_key(ZOOKEEPER), kdc.keytab(ZOOKEEPER)).unwrap();
+    let silent = kdc.fall_silent();
+    drop(zookeeper);
+    let _zookeeper = servers.zookeeper.start_ours();
+    silent.set_nonblocking(true).unwrap();
+    let mut request = None;
+    wait_until("the request for a new ticket", || {
+        request = silent.accept().ok();
+        request.is_some()
+    });
+
+    std::fs::write(kdc.keytab(ZOOKEEPER), former).unwrap();
+    servers.create_topic("after");
+}
+
+#[test]
+fn refused_key_is_tried_once_and_again_when_the_keytab_arrives() {
+    let dir = tempfile::tempdir().unwrap();
+    let [own, alice] =
+        [BROKER, "alice"].map(|name| format!("-maxlife 6s +requires_preauth {name}"));
+    let Some(kdc) = Kdc::start_or_skip(dir.path(), &[&own, &alice, ZOOKEEPER]) else {
+        return;
+    };
+    let servers = Servers::new(dir.path(), &kdc);
+    let _zookeeper = servers.zookeeper.start_ours();
+    let broker = servers.start_broker();
+    servers.create_topic("t");
+    let count_refusals = |name: &str| kdc.count_lines(&["PREAUTH_FAILED", &format!(" {name}@")]);
+
+    // The broker names the cause in its log, and to the doctor.
+    let late = kdc.change_key(BROKER);
+    let cause = "has failed: Preauthentication failed";
+    wait_until("the broker's warning", || broker.log().contains(cause));
+    let file = dir.path().join("b/server.properties");
+    let doctor = || tool("", &format!("kafka-doctor --config {}", file.display()), "").stdout;
+    let report = doctor();
+    assert!(report.contains(cause), "{report}");
+    std::fs::rename(late, kdc.keytab(BROKER)).unwrap();
+    wait_until("the broker's new ticket", || broker.log().contains("has succeeded"));
+    assert_eq!(count_refusals(BROKER), 1);
+    wait_until("the end of the finding", || !doctor().contains(cause));
+
+    // A consumer outlasts the end of its ticket.
+    let (plain, secured) = (servers.broker.addr(), servers.secured.addr());
+    let file =
+        client(dir.path(), "alice", secured, &format!("sasl.jaas.config={}", kdc.module("alice")));
+    let mut command = Command::new(binary("kafka-tools"));
+    command
+        .env("KAFKA_OPTS", &servers.options)
+        .args(["kafka-console-consumer", "--from-beginning"]);
+    command.args([
+        "--bootstrap-server",
+        &secured.to_string(),
+        "--topic",
+        "t",
+        "--consumer.config",
+        &file,
+    ]);
+    let mut consumer = Process::spawn("consumer", command, &dir.path().join("consumer.log"));
+    let mut await_output = |part: &str| {
+        wait_until(part, || {
+            consumer.assert_running();
+            consumer.log().contains(part)
+        });
+    };
+    let produce = format!("kafka-console-producer --bootstrap-server {plain} --topic t");
+    tool("", &produce, "first record\n").success();
+    await_output("first record");
+
+    let late = kdc.change_key("alice");
+    await_output("the last ticket is no longer valid: alice@LAB.TEST cannot log in");
+    std::fs::rename(late, kdc.keytab("alice")).unwrap();
+    tool("", &produce, "second record\n").success();
+    await_output("second record");
+    assert_eq!(count_refusals("alice"), 1);
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use harness::java_or_skip;
-use harness::kdc::Kdc;
+use harness::kdc::{Kdc, REALM};
 use harness::proc::{Finished, binary, run, wait_until};
 use harness::zk::Kind::{Java, Ours};
 use harness::zk::{
@@ -188,6 +188,62 @@ fn failed_kerberos_logins_name_their_cause() {
     kdc.stop();
     assert_eq!(id_of(&server, &cached), "alice@LAB.TEST");
     continues(&alice, "Cannot contact any KDC");
+}
+
+/// Writes a keytab from passwords, as administrators of Active Directory do. Each key gets version 1.
+fn write_keytab(kdc: &Kdc, keytab: &Path, entries: &[(&str, &str)]) {
+    let add = |(principal, password): &(&str, &str)| {
+        let salt = format!("{REALM}{}", principal.to_lowercase().replace('/', ""));
+        format!("addent -password -p {principal} -k 1 -e aes256-cts -s {salt}\n{password}\n")
+    };
+    let script =
+        format!("{}wkt {}\n", String::from_iter(entries.iter().map(add)), keytab.display());
+    run(kdc.command("ktutil"), script.as_bytes()).success();
+}
+
+#[test]
+fn server_accepts_its_own_keys_under_any_version_and_no_others() {
+    const OTHER: &str = "other/localhost";
+    const CAPITALS: &str = "zookeeper/LOCALHOST";
+
+    let dir = tempfile::tempdir().unwrap();
+    let Some(kdc) = Kdc::start_or_skip(dir.path(), &[SERVER, OTHER, "alice"]) else {
+        return;
+    };
+    kdc.administer(&format!("cpw -pw own {SERVER}\ncpw -pw foreign {OTHER}\n"));
+    let alice = client(&kdc, "alice", &kdc.module("alice"));
+    let at_other = format!("{alice} -Dzookeeper.server.principal={OTHER}");
+
+    for (number, (setting, in_keytab, password, expected)) in [
+        (SERVER, SERVER, "own", [false, true]),
+        (SERVER, SERVER, "wrong", [false, false]),
+        (SERVER, CAPITALS, "own", [false, true]),
+        (CAPITALS, CAPITALS, "own", [false, true]),
+        ("*", SERVER, "own", [true, true]),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let keytab = dir.path().join(format!("{number}.keytab"));
+        write_keytab(&kdc, &keytab, &[(OTHER, "foreign"), (in_keytab, password)]);
+        let module = format!(
+            "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab=\"{}\" principal=\"{setting}\";",
+            keytab.display()
+        );
+        let server = config(&dir.path().join(number.to_string()), &kdc, &module).start_ours();
+
+        let is_admitted = |options: &String| {
+            let done = zkcli(&server, options, &["whoami"]);
+            let is_admitted = done.stdout.contains("sasl: alice");
+            assert!(is_admitted || done.stderr.contains("refuses the ticket"), "{}", done.stderr);
+            is_admitted
+        };
+        assert_eq!(
+            [&at_other, &alice].map(is_admitted),
+            expected,
+            "{setting} {in_keytab} {password}"
+        );
+    }
 }
 
 #[test]

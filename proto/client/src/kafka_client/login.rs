@@ -329,7 +329,6 @@ impl Login {
                 let Some(confirmation) = client.answer(&answer) else {
                     return Ok(());
                 };
-                tokens.discard_token().await;
                 // the answer to it repeats the refusal
                 let _ = exchange.send(confirmation).await;
                 Err(LoginFailure::Token { status: answer }.into())

@@ -4,8 +4,11 @@ use proto::java::jaas::{LoginModule, ModuleError};
 use proto::java::text::is_word;
 
 use super::gss::{self, Credential, Usage};
+use super::krb5::OwnKeys;
+use super::tickets::{self, Keytab};
 use super::{CONFIG_VARIABLE, Client, KerberosError};
 use crate::SharedError;
+use crate::credential::Lease;
 
 /// The settings of a `Krb5LoginModule`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -99,30 +102,38 @@ impl Account {
 
     /// Checks that a client has a valid ticket, or gets one with its keytab. Can wait for a KDC.
     pub fn log_in(&self) -> Result<(), KerberosError> {
-        self.with_tickets(|credential| {
-            let checked = credential.check_lifetime();
-            checked.map_err(|error| KerberosError::EmptyCache { cause: error.into() })
-        })
+        let checked = self.with_tickets(|credential| {
+            credential.lifetime().map_err(|error| KerberosError::EmptyCache { cause: error.into() })
+        });
+        checked.map(drop)
     }
 
     /// The keys with which a server checks tickets. Each call reads the keytab again.
     pub(super) fn acceptor_credential(&self) -> Result<Credential, KerberosError> {
         let keytab = self.keytab.as_deref().unwrap_or_default();
-        let store = [(c"keytab", format!("FILE:{keytab}"))];
-        Credential::acquire(self.principal(), Usage::Server, &store).map_err(|error| {
-            KerberosError::NoKey {
-                keytab: keytab.to_owned(),
-                principal: self.principal.clone(),
-                cause: error.into(),
+
+        // With a principal, the library would try only the version of the key that the ticket names. Without one it
+        // tries all keys of a keytab, so it gets a keytab that has no keys of other principals.
+        let acquire = |name: String| Credential::acquire(None, Usage::Server, &[(c"keytab", name)]);
+        let acquired = match self.principal() {
+            Some(principal) => {
+                OwnKeys::read(keytab, principal).and_then(|keys| acquire(keys.name().to_owned()))
             }
+            None => acquire(format!("FILE:{keytab}")),
+        };
+        acquired.map_err(|error| KerberosError::NoKey {
+            keytab: keytab.to_owned(),
+            principal: self.principal.clone(),
+            cause: error.into(),
         })
     }
 
-    /// Calls `use_tickets` with the ticket cache, and after a failure with the keytab. Can wait for a KDC.
+    /// Calls `use_tickets` with the ticket cache, and after a failure with the tickets from the keytab. Only those have an
+    /// owner in this process, whose lease is returned too. Can wait for a KDC.
     pub(super) fn with_tickets<T>(
         &self,
         use_tickets: impl Fn(Credential) -> Result<T, KerberosError>,
-    ) -> Result<T, KerberosError> {
+    ) -> Result<(T, Option<Lease<Keytab>>), KerberosError> {
         let principal = self.principal();
         let keytab = self.keytab.as_deref().zip(principal);
         if self.uses_cache {
@@ -131,23 +142,20 @@ impl Account {
                 .map_err(|error| KerberosError::EmptyCache { cause: error.into() })
                 .and_then(&use_tickets);
             if used.is_ok() || keytab.is_none() {
-                return used;
+                return used.map(|result| (result, None));
             }
         }
 
         let (keytab, name) = keytab.unwrap_or_default();
-        // The library fills this cache from the keytab, and again after half of a ticket's lifetime.
-        let store = [
-            (c"client_keytab", format!("FILE:{keytab}")),
-            (c"ccache", format!("MEMORY:{name} {keytab}")),
-        ];
-        Credential::acquire(principal, Usage::Client, &store)
-            .map_err(|error| KerberosError::KeytabLogin {
-                principal: name.to_owned(),
-                keytab: keytab.to_owned(),
-                cause: error.into(),
-            })
-            .and_then(use_tickets)
+        let lease = tickets::take(name, keytab)?;
+        match lease.value.credential().and_then(use_tickets) {
+            Ok(result) => Ok((result, Some(lease))),
+            Err(error) if error.is_refusal_of_ticket() => {
+                lease.report_refusal();
+                Err(KerberosError::Stale { cause: error.into() })
+            }
+            Err(error) => Err(error),
+        }
     }
 }
 

@@ -24,11 +24,16 @@ pub enum KerberosError {
     PrincipalEncoding,
     #[error("a path has a null character")]
     NullInPath,
+    #[error("the keytab has no entry for this principal")]
+    NotInKeytab,
 
     #[error("the ticket cache has no ticket (run kinit): {cause}")]
     EmptyCache { cause: Box<Self> },
     #[error("{principal} cannot log in with the keytab {keytab}: {cause}")]
     KeytabLogin { principal: String, keytab: String, cause: Box<Self> },
+    /// The tickets have worked before, and their owner is replacing them.
+    #[error("the last ticket is no longer valid: {cause}")]
+    Stale { cause: Box<Self> },
     #[error("no ticket for {server}: {cause}")]
     NoTicket { server: String, cause: Box<Self> },
     #[error("the server {server}: {cause}")]
@@ -58,6 +63,16 @@ pub enum KerberosError {
 
 /// Client not valid yet, service unavailable, ticket not valid yet, replay, no KDC answers, no KDC has an address.
 const TRANSIENT_CODES: [i32; 6] = [21, 29, 33, 34, 156, 220];
+/// Ticket cannot be postdated, is never valid, has expired, is not valid yet; the clocks differ, in a request or a reply.
+const CLOCK_CODES: [i32; 6] = [10, 11, 32, 33, 37, 148];
+/// Ticket revoked, cannot be decrypted, is modified, has an unknown version of its key.
+const WITHDRAWN_CODES: [i32; 4] = [20, 31, 41, 44];
+/// The errors that a KDC sends. Higher numbers are the library's own.
+const KDC_CODES: std::ops::Range<i32> = 1..128;
+/// The error of a KDC that has a fault of its own, such as a locked database.
+const GENERIC_CODE: i32 = 60;
+/// The library has run out of ways to prove its key.
+const NO_PROOF_CODE: i32 = 210;
 
 impl KerberosError {
     /// Whether another try may succeed.
@@ -66,6 +81,8 @@ impl KerberosError {
             Self::Library { code, .. } => TRANSIENT_CODES.contains(code),
             // The client is not at fault, and the keytab may be in the middle of its replacement.
             Self::NoKey { .. } | Self::NoThread(_) => true,
+            Self::Stale { .. } => true,
+            Self::KeytabLogin { cause, .. } if cause.has_code(&CLOCK_CODES) => true,
             Self::EmptyCache { cause }
             | Self::KeytabLogin { cause, .. }
             | Self::NoTicket { cause, .. }
@@ -73,5 +90,43 @@ impl KerberosError {
             | Self::LastToken { cause } => cause.is_transient(),
             _ => false,
         }
+    }
+
+    fn has_code(&self, codes: &[i32]) -> bool {
+        matches!(self, Self::Library { code, .. } if codes.contains(code))
+    }
+
+    /// Whether a request for a first ticket has failed because the KDC refuses the key or the account.
+    pub(super) fn is_refusal_of_key(&self) -> bool {
+        let Self::Library { code, .. } = self else {
+            return false;
+        };
+        let is_of_kdc = KDC_CODES.contains(code) && *code != GENERIC_CODE;
+        let may_pass = self.is_transient() || self.has_code(&CLOCK_CODES);
+        (is_of_kdc || *code == NO_PROOF_CODE) && !may_pass
+    }
+
+    /// Whether a request for a server's ticket has failed because the KDC refuses the ticket-granting ticket.
+    pub(super) fn is_refusal_of_ticket(&self) -> bool {
+        let Self::NoTicket { cause, .. } = self else {
+            return false;
+        };
+        cause.has_code(&CLOCK_CODES) || cause.has_code(&WITHDRAWN_CODES)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_and_wrong_clocks_are_no_refusals_of_a_key() {
+        let is_refusal =
+            |code| KerberosError::Library { code, text: String::new() }.is_refusal_of_key();
+        // unknown, locked, expired, wrong with and without preauthentication
+        assert!([6, 18, 23, 24, 31].into_iter().all(is_refusal));
+        // clocks, a busy KDC, no KDC for the realm, no answer, no address, a missing file
+        let missing_file = 2_i32.wrapping_sub(super::super::gss::ERROR_BASE);
+        assert!(![11, 37, 29, 60, 154, 156, 220, missing_file].into_iter().any(is_refusal));
     }
 }

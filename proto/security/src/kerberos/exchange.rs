@@ -7,30 +7,48 @@
 //! Only the first step of each side waits, for a KDC or for files. It runs on a thread of its own.
 
 use std::fmt;
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use proto::zk::client::{Exchange, ExchangeError};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::gss::{self, Context, Credential, Name};
+use super::tickets::Keytab;
 use super::{Account, KerberosError, Service};
 use crate::SharedError;
+use crate::credential::Lease;
 
 /// Size of the largest ticket of Active Directory.
 pub const MAX_TOKEN_BYTES: usize = 64 << 10;
 /// The bit of "no security layer", and a buffer size of 0.
 const NO_LAYER: [u8; 4] = [1, 0, 0, 0];
 
-/// Threads that ask a KDC. With one, the logins that wait for it find its tickets in the cache.
-static CLIENT_THREADS: Semaphore = Semaphore::const_new(1);
+/// The thread of each client and server that has a login under way. The logins behind it find its ticket in the cache,
+/// and a login that waits for a KDC delays none at another server.
+static CLIENT_THREADS: Mutex<Vec<(Account, Service, Arc<Semaphore>)>> = Mutex::new(Vec::new());
 /// Threads that check tickets.
-static SERVER_THREADS: Semaphore = Semaphore::const_new(4);
+static SERVER_THREADS: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(4)));
+
+fn client_thread(account: &Account, service: &Service) -> Arc<Semaphore> {
+    let mut threads = CLIENT_THREADS.lock().unwrap_or_else(PoisonError::into_inner);
+    threads.retain(|(.., thread)| Arc::strong_count(thread) > 1);
+
+    let found = threads.iter().find(|(client, server, _)| client == account && server == service);
+    if let Some((.., thread)) = found {
+        return thread.clone();
+    }
+
+    let thread = Arc::new(Semaphore::new(1));
+    threads.push((account.clone(), service.clone(), thread.clone()));
+    thread
+}
 
 /// Runs `work` on a new thread. A thread of the runtime's pool would delay the end of the process.
 async fn run_on_new_thread<T: Send + 'static>(
-    threads: &'static Semaphore,
+    threads: Arc<Semaphore>,
     work: impl FnOnce() -> Result<T, KerberosError> + Send + 'static,
 ) -> Result<T, KerberosError> {
-    let permit = threads.acquire().await;
+    let permit = threads.acquire_owned().await;
     let (sender, result) = oneshot::channel();
     let thread = std::thread::Builder::new().name("kerberos".to_owned());
     let spawned = thread.spawn(move || {
@@ -50,6 +68,18 @@ pub struct ClientExchange {
     /// text of `server`
     principal: String,
     step: ClientStep,
+    /// Tickets from `kinit` have none.
+    lease: Option<Lease<Keytab>>,
+}
+
+/// A login that ends between the ticket and the server's proof counts as a refusal, because old servers only close the
+/// connection. After the proof, a new ticket would not change the server's answer.
+impl Drop for ClientExchange {
+    fn drop(&mut self) {
+        if let (ClientStep::AwaitsProof, Some(lease)) = (&self.step, &self.lease) {
+            lease.report_refusal();
+        }
+    }
 }
 
 enum ClientStep {
@@ -68,9 +98,9 @@ impl fmt::Debug for ClientExchange {
 impl ClientExchange {
     /// Gets a ticket for the service, from the cache or from a KDC.
     pub async fn begin(account: Account, service: Service) -> Result<Self, KerberosError> {
-        run_on_new_thread(&CLIENT_THREADS, move || {
+        run_on_new_thread(client_thread(&account, &service), move || {
             let principal = service.principal();
-            account.with_tickets(|credential| {
+            let (mut exchange, lease) = account.with_tickets(|credential| {
                 let mut context = Context::new();
                 let server = Name::new(&principal)?;
                 let (ticket, _) = context.initiate(&credential, &server, &[]).map_err(|error| {
@@ -82,8 +112,15 @@ impl ClientExchange {
                     server,
                     principal: principal.clone(),
                     step: ClientStep::HasTicket(ticket),
+                    lease: None,
                 })
-            })
+            })?;
+
+            if let Some(lease) = &lease {
+                lease.value.record_server(&principal);
+            }
+            exchange.lease = lease;
+            Ok(exchange)
         })
         .await
     }
@@ -181,7 +218,7 @@ impl ServerExchange {
         }
 
         check_size(&ticket)?;
-        run_on_new_thread(&SERVER_THREADS, move || {
+        run_on_new_thread(SERVER_THREADS.clone(), move || {
             let keys = account.acceptor_credential()?;
             let (context, principal, proof) = Context::accept(&keys, &ticket)
                 .map_err(|error| KerberosError::Ticket { cause: error.into() })?;

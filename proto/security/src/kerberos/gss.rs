@@ -1,17 +1,19 @@
 //! MIT's GSS-API library (RFC 2744, and its extension for credential stores), loaded at the first use.
 //!
-//! Each handle has one owner, which releases it. Every function here can read files. [`Credential::acquire`] for a
-//! client and the first [`Context::initiate`] can wait for a KDC.
+//! Each handle has one owner, which releases it. Every function here can read files. The first
+//! [`Context::initiate`] can wait for a KDC.
 #![allow(unsafe_code, reason = "calls a C library")]
 #![allow(clippy::unused_unit, reason = "each line of the table of functions has a result")]
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use libloading::Library;
 
 use super::KerberosError;
+use super::krb5::{Creds, Entry};
 use crate::SharedError;
 
 pub(super) const LIBRARY: &str = "libgssapi_krb5.so.2";
@@ -22,35 +24,35 @@ const CONTINUE_NEEDED: u32 = 1;
 /// Mutual authentication, sequence numbers and integrity, as RFC 4752 asks.
 const CLIENT_FLAGS: u32 = 2 | 8 | 32;
 /// Number of Kerberos' error 0.
-const ERROR_BASE: i32 = -1_765_328_384;
+pub(super) const ERROR_BASE: i32 = -1_765_328_384;
 
-type Handle = *mut c_void;
+pub(super) type Handle = *mut c_void;
 type Status = *mut u32;
 
 /// `gss_buffer_desc`
 #[repr(C)]
-struct Buffer {
+pub(super) struct Buffer {
     length: usize,
     value: *const u8,
 }
 
 /// `gss_OID_desc`
 #[repr(C)]
-struct Oid {
+pub(super) struct Oid {
     length: u32,
     elements: *const u8,
 }
 
 /// `gss_OID_set_desc`
 #[repr(C)]
-struct OidSet {
+pub(super) struct OidSet {
     count: usize,
     elements: *const Oid,
 }
 
 /// `gss_key_value_set_desc`; an element is a key and a value.
 #[repr(C)]
-struct Store {
+pub(super) struct Store {
     count: u32,
     elements: *const [*const c_char; 2],
 }
@@ -66,8 +68,8 @@ const PRINCIPAL_NAME: &Oid = &oid(b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01");
 
 macro_rules! functions {
     ($($name:ident($($argument:ty),*) -> $result:ty;)*) => {
-        struct Api {
-            $($name: unsafe extern "C" fn($($argument),*) -> $result,)*
+        pub(super) struct Api {
+            $(pub(super) $name: unsafe extern "C" fn($($argument),*) -> $result,)*
             _library: Library,
         }
 
@@ -116,6 +118,26 @@ functions! {
     krb5_free_default_realm(Handle, *mut c_char) -> ();
     krb5_get_host_realm(Handle, *const c_char, *mut *mut *mut c_char) -> i32;
     krb5_free_host_realm(Handle, *const *mut c_char) -> i32;
+    krb5_get_error_message(Handle, i32) -> *const c_char;
+    krb5_free_error_message(Handle, *const c_char) -> ();
+    krb5_parse_name(Handle, *const c_char, *mut Handle) -> i32;
+    krb5_free_principal(Handle, Handle) -> ();
+    krb5_unparse_name(Handle, Handle, *mut *mut c_char) -> i32;
+    krb5_free_unparsed_name(Handle, *mut c_char) -> ();
+    krb5_kt_resolve(Handle, *const c_char, *mut Handle) -> i32;
+    krb5_kt_close(Handle, Handle) -> i32;
+    krb5_kt_start_seq_get(Handle, Handle, *mut Handle) -> i32;
+    krb5_kt_next_entry(Handle, Handle, *mut Entry, *mut Handle) -> i32;
+    krb5_kt_end_seq_get(Handle, Handle, *mut Handle) -> i32;
+    krb5_kt_add_entry(Handle, Handle, *mut Entry) -> i32;
+    krb5_free_keytab_entry_contents(Handle, *mut Entry) -> i32;
+    krb5_cc_resolve(Handle, *const c_char, *mut Handle) -> i32;
+    krb5_cc_destroy(Handle, Handle) -> i32;
+    krb5_get_init_creds_opt_alloc(Handle, *mut Handle) -> i32;
+    krb5_get_init_creds_opt_set_out_ccache(Handle, Handle, Handle) -> i32;
+    krb5_get_init_creds_opt_free(Handle, Handle) -> ();
+    krb5_get_init_creds_keytab(Handle, *mut Creds, Handle, Handle, i32, *const c_char, Handle) -> i32;
+    krb5_free_cred_contents(Handle, *mut Creds) -> ();
 }
 
 static API: OnceLock<Result<Api, KerberosError>> = OnceLock::new();
@@ -130,7 +152,7 @@ pub(super) fn load() -> Result<(), KerberosError> {
     api().map(drop)
 }
 
-fn api() -> Result<&'static Api, KerberosError> {
+pub(super) fn api() -> Result<&'static Api, KerberosError> {
     let load = || Api::load().map_err(|error| KerberosError::NoLibrary(SharedError::new(error)));
     API.get_or_init(load).as_ref().map_err(KerberosError::clone)
 }
@@ -257,7 +279,7 @@ pub(super) enum Usage {
 pub(super) struct Credential(Owned);
 
 impl Credential {
-    /// `store` has the keys `keytab`, `client_keytab` and `ccache`. Without a principal any one of the store counts.
+    /// `store` has the keys `keytab` and `ccache`. Without a principal any one of the store counts.
     pub(super) fn acquire(
         principal: Option<&str>,
         usage: Usage,
@@ -296,16 +318,24 @@ impl Credential {
         api.check(major, minor).map(|_| Self(credential))
     }
 
-    /// Fails if a client's ticket has expired, which [`Self::acquire`] does not notice.
-    pub(super) fn check_lifetime(&self) -> Result<(), KerberosError> {
+    /// The time that is left to a client's ticket. Fails if it has expired, which [`Self::acquire`] does not notice.
+    pub(super) fn lifetime(&self) -> Result<Duration, KerberosError> {
         let api = api()?;
         let mut minor = 0;
+        let mut seconds = 0;
 
         // SAFETY: the credential is live, and all results are optional.
         let major = unsafe {
-            (api.gss_inquire_cred)(&mut minor, self.0.0, null_mut(), &mut 0, null_mut(), null_mut())
+            (api.gss_inquire_cred)(
+                &mut minor,
+                self.0.0,
+                null_mut(),
+                &mut seconds,
+                null_mut(),
+                null_mut(),
+            )
         };
-        api.check(major, minor).map(drop)
+        api.check(major, minor).map(|_| Duration::from_secs(seconds.into()))
     }
 }
 

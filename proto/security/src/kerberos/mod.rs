@@ -5,16 +5,20 @@
 //! | `account` | a `Krb5LoginModule` of a JAAS file: principal, keytab, ticket cache |
 //! | `error` | the reasons of failed logins |
 //! | `exchange` | the client's and the server's side of RFC 4752 |
-//! | `gss` | the calls into `libgssapi_krb5.so.2`, and all `unsafe` code |
+//! | `gss` | the calls into `libgssapi_krb5.so.2`. Only this file and `krb5` have `unsafe` code |
+//! | `krb5` | the calls for keytabs and ticket caches in memory |
 //! | `rules` | principals, and the rules that make user names of them. Pure |
 //! | `service` | the principal of a server that a client asks for |
+//! | `tickets` | the tickets from a keytab, and their owner |
 
 mod account;
 mod error;
 mod exchange;
 mod gss;
+mod krb5;
 mod rules;
 mod service;
+mod tickets;
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;

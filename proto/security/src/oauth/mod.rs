@@ -28,7 +28,7 @@ use proto::java::text::trim;
 
 pub use error::{InvalidKey, KeysError, Problem};
 pub use key_set::KeySet;
-pub use token_source::TokenSource;
+pub use token_source::{TokenLogin, TokenSource};
 pub use validator::{Rejection, Validator};
 
 /// Package of Kafka's callback handlers.

@@ -334,3 +334,40 @@ async fn proxy_gets_the_whole_url_or_a_request_for_a_tunnel() {
     let refused = open_tunnel(&mut stream, &"https://localhost:2/".parse().unwrap()).await;
     assert!(refused.unwrap_err().to_string().contains("407 Who"));
 }
+
+#[tokio::test]
+async fn refused_token_is_replaced_and_an_expired_one_names_the_providers_answer() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        for (status, token, seconds) in [(200, "one", 600), (200, "two", 1), (401, "", 0)] {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"client_credentials") {
+                assert_ne!(stream.read_buf(&mut request).await.unwrap(), 0);
+            }
+            let body = format!(r#"{{"access_token":"{token}","expires_in":{seconds}}}"#);
+            stream.write_all(format!("HTTP/1.0 {status} \r\n\r\n{body}").as_bytes()).await.unwrap();
+        }
+    });
+    let module = parse_value("test", "M required clientId=a clientSecret=b;").unwrap();
+    let mut get = |key: &str| match key {
+        "sasl.login.callback.handler.class" => Some(Handler::provider_class("Login")),
+        _ => (key == token_source::URL).then(|| url.clone()),
+    };
+    let source = TokenSource::new(&module, &mut get).unwrap().unwrap();
+
+    let expired = async {
+        loop {
+            match source.begin_login().await {
+                Ok((login, _)) => login.answer(b"invalid_token").unwrap(),
+                Err(error) => return error,
+            };
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    let error = tokio::time::timeout(Duration::from_secs(300), expired).await.unwrap();
+    assert!(error.to_string().contains("401 Unauthorized"), "{error}");
+    // A tool that has had a token keeps trying.
+    assert_eq!(error.kind(), std::io::ErrorKind::Other);
+}

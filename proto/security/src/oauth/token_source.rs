@@ -1,10 +1,7 @@
 //! A client's tokens: written by itself, read from a file, or issued for its client credentials (RFC 6749, section 4.4).
-//! A login asks for a new one when it is due. Mirrors `OAuthBearerLoginCallbackHandler`,
-//! `HttpAccessTokenRetriever` and `ExpiringCredentialRefreshingLogin`.
+//! Mirrors `OAuthBearerLoginCallbackHandler` and `HttpAccessTokenRetriever`.
 
-use std::hash::{BuildHasher, RandomState};
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
 use proto::java::jaas::LoginModule;
@@ -14,19 +11,18 @@ use proto::sasl::jwt::Jwt;
 use proto::sasl::oauthbearer::OauthClient;
 use proto_runtime::process::clock::now_ms;
 use serde_json::Value;
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep, timeout};
-use tracing::warn;
 
 use super::endpoint::{Endpoint, basic_authorization, form_encode};
 use super::error::{InvalidKey, NoToken, Problem, RequestCause, RequestError};
 use super::strimzi::{self, Options};
 use super::{Handler, JAAS, Keys};
+use crate::SharedError;
+use crate::credential::{Failure, Issued, Lease, Owner, Policy, SecretHash, Source, random_share};
 
 const CLASS: &str = "sasl.login.callback.handler.class";
 pub(super) const URL: &str = "sasl.oauthbearer.token.endpoint.url";
-/// Time that a login with a valid token waits for the next one.
-const REFRESH_WAIT: Duration = Duration::from_secs(1);
+/// Lifetime of a token that names none, or that has already expired by this machine's clock.
+const ASSUMED_LIFETIME_MS: f64 = 60_000.0;
 
 pub struct TokenSource {
     origin: Origin,
@@ -47,25 +43,32 @@ enum Origin {
     Fixed(String),
     /// read for each login: another program replaces it
     File(Endpoint),
-    Provider(Arc<Provider>),
+    Provider(Owner<Provider>),
 }
 
 struct Provider {
-    key: &'static str,
     endpoint: Endpoint,
     authorization: String,
     form: String,
-    backoff: (Duration, Duration),
     schedule: Schedule,
-    /// The lock is held during a request only while there is no valid token.
-    issued: Mutex<Option<Issued>>,
 }
 
-/// A token, with times in milliseconds since 1970.
-struct Issued {
-    token: String,
-    refresh_ms: i64,
-    expires_ms: i64,
+/// One login with a token.
+pub struct TokenLogin {
+    client: OauthClient,
+    /// Only a token from a provider has one.
+    lease: Option<Lease<Provider>>,
+}
+
+impl TokenLogin {
+    /// Takes the broker's answer. If that is a refusal, it asks for a new token and returns the confirmation for the broker.
+    pub fn answer(self, answer: &[u8]) -> Option<Vec<u8>> {
+        let confirmation = self.client.answer(answer)?;
+        if let Some(lease) = &self.lease {
+            lease.report_refusal();
+        }
+        Some(confirmation)
+    }
 }
 
 /// The keys `sasl.login.refresh.*`.
@@ -111,10 +114,10 @@ impl TokenSource {
             },
             Handler::Provider => {
                 let grant = read_grant(module, &mut keys)?;
-                (Origin::new(key, grant, &mut keys)?, "extension_")
+                (Origin::new(grant, &mut keys)?, "extension_")
             }
             Handler::Strimzi => {
-                let origin = Origin::new(key, Options(Some(module)).grant()?, &mut keys)?;
+                let origin = Origin::new(Options(Some(module)).grant()?, &mut keys)?;
                 (origin, strimzi::EXTENSION_PREFIX)
             }
         };
@@ -144,34 +147,34 @@ impl TokenSource {
             Origin::Unsecured(_) => None,
             Origin::Fixed(_) => Some("oauth.access.token".to_owned()),
             Origin::File(file) => Some(file.to_string()),
-            Origin::Provider(provider) => Some(provider.endpoint.to_string()),
+            Origin::Provider(provider) => Some(provider.source().endpoint.to_string()),
         }
     }
 
-    /// Gets a token, and returns the first message of a login. An error of the kind `InvalidData` is final.
-    pub async fn begin_login(&self) -> io::Result<(OauthClient, Vec<u8>)> {
-        let token = match &self.origin {
-            Origin::Unsecured(login) => Ok(login.issue_token(now_ms())),
-            Origin::Fixed(token) => Ok(token.clone()),
-            Origin::File(file) => {
-                let text = file.read(None, None).await;
-                text.map(|text| trim(&String::from_utf8_lossy(&text)).to_owned())
-            }
-            Origin::Provider(provider) => provider.token().await,
+    /// Takes a token, and returns the first message of a login. An error of the kind `InvalidData` is final.
+    pub async fn begin_login(&self) -> io::Result<(TokenLogin, Vec<u8>)> {
+        let fail = |error: RequestError, has_expired: bool| {
+            let is_final = error.is_final() && !has_expired;
+            let kind = if is_final { io::ErrorKind::InvalidData } else { io::ErrorKind::Other };
+            io::Error::new(kind, NoToken { key: self.key, error })
         };
 
-        self.first_message(&token.map_err(|error| {
-            let kind =
-                if error.is_final() { io::ErrorKind::InvalidData } else { io::ErrorKind::Other };
-            io::Error::new(kind, NoToken { key: self.key, error })
-        })?)
-    }
+        let (token, lease) = match &self.origin {
+            Origin::Unsecured(login) => (login.issue_token(now_ms()), None),
+            Origin::Fixed(token) => (token.clone(), None),
+            Origin::File(file) => {
+                let text = file.read(None, None).await.map_err(|error| fail(error, false))?;
+                (trim(&String::from_utf8_lossy(&text)).to_owned(), None)
+            }
+            Origin::Provider(owner) => {
+                let taken = owner.take().await;
+                let lease = taken.map_err(|missing| fail(missing.error, missing.has_expired))?;
+                (lease.value.clone(), Some(lease))
+            }
+        };
 
-    /// Drops the token after a broker has refused it: its key may be withdrawn.
-    pub async fn discard_token(&self) {
-        if let Origin::Provider(provider) = &self.origin {
-            *provider.issued.lock().await = None;
-        }
+        let (client, first) = self.first_message(&token)?;
+        Ok((TokenLogin { client, lease }, first))
     }
 
     fn first_message(&self, token: &str) -> io::Result<(OauthClient, Vec<u8>)> {
@@ -209,96 +212,79 @@ fn read_grant(module: &LoginModule, keys: &mut Keys<'_>) -> Result<Grant, Invali
 }
 
 impl Origin {
-    fn new(key: &'static str, grant: Grant, keys: &mut Keys<'_>) -> Result<Self, InvalidKey> {
+    fn new(grant: Grant, keys: &mut Keys<'_>) -> Result<Self, InvalidKey> {
         let (endpoint, authorization, form) = match grant {
             Grant::Token(token) => return Ok(Self::Fixed(token)),
             Grant::File(file) => return Ok(Self::File(file)),
             Grant::Credentials { endpoint, authorization, form } => (endpoint, authorization, form),
         };
+        let backoff =
+            keys.backoff("sasl.login.retry.backoff.ms", "sasl.login.retry.backoff.max.ms")?;
         let provider = Provider {
-            key,
             endpoint,
             authorization,
             form,
-            backoff: keys
-                .backoff("sasl.login.retry.backoff.ms", "sasl.login.retry.backoff.max.ms")?,
             schedule: Schedule {
                 factor: keys.number("sasl.login.refresh.window.factor", 0.8)?,
                 jitter: keys.number("sasl.login.refresh.window.jitter", 0.05)?,
                 min_period_ms: keys.number("sasl.login.refresh.min.period.seconds", 60.0)? * 1000.0,
                 buffer_ms: keys.number("sasl.login.refresh.buffer.seconds", 300.0)? * 1000.0,
             },
-            issued: Mutex::new(None),
         };
-        Ok(Self::Provider(Arc::new(provider)))
+        Ok(Self::Provider(Owner::new(provider, Policy::for_tokens(backoff))))
     }
 }
 
 impl Provider {
-    async fn token(self: &Arc<Self>) -> Result<String, RequestError> {
-        let mut issued = self.issued.lock().await;
-        let now = now_ms();
-        let Some(valid) = issued.as_mut().filter(|issued| now < issued.expires_ms) else {
-            let new = self.request_with_retries().await?;
-            return Ok(issued.insert(new).token.clone());
-        };
+    fn request_token(&self) -> Result<Issued<String>, RequestError> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| self.thread_error(SharedError::new(error)))?;
+        let body =
+            runtime.block_on(self.endpoint.read(Some(&self.authorization), Some(&self.form)))?;
 
-        let previous = valid.token.clone();
-        if now < valid.refresh_ms {
-            return Ok(previous);
-        }
-
-        // the time of the next attempt, if this one fails
-        let pause = i64::try_from(self.backoff.1.as_millis()).unwrap_or(i64::MAX);
-        valid.refresh_ms = now.saturating_add(pause);
-        drop(issued);
-        let refreshed = timeout(REFRESH_WAIT, tokio::spawn(self.clone().refresh())).await;
-        Ok(refreshed.ok().and_then(Result::ok).flatten().unwrap_or(previous))
-    }
-
-    /// Replaces a token that is still valid, and returns the new one.
-    async fn refresh(self: Arc<Self>) -> Option<String> {
-        match self.request_token().await {
-            Ok(new) => Some(self.issued.lock().await.insert(new).token.clone()),
-            Err(error) => {
-                warn!("{}: {error}; the previous token is used until it expires", self.key);
-                None
-            }
-        }
-    }
-
-    /// Retries for as long as the longest backoff.
-    async fn request_with_retries(&self) -> Result<Issued, RequestError> {
-        let begun = Instant::now();
-        let (mut backoff, limit) = self.backoff;
-        loop {
-            match self.request_token().await {
-                Err(error) if !error.is_final() && begun.elapsed() + backoff < limit => {}
-                result => return result,
-            }
-            sleep(backoff).await;
-            backoff = backoff.saturating_mul(2);
-        }
-    }
-
-    async fn request_token(&self) -> Result<Issued, RequestError> {
-        let now = now_ms();
-        let body = self.endpoint.read(Some(&self.authorization), Some(&self.form)).await?;
         let json: Value = serde_json::from_slice(&body).unwrap_or_default();
         let token = json["access_token"]
             .as_str()
             .map(trim)
             .ok_or_else(|| self.endpoint.error(RequestCause::NoAccessToken))?;
+
         let claimed = Jwt::read(token).ok().and_then(|token| token.expires_ms());
-        let claimed = claimed.map(|expires| expires.saturating_sub(now) as f64);
+        let claimed = claimed.map(|expires| expires.saturating_sub(now_ms()) as f64);
         let announced = json["expires_in"].as_f64().map(|seconds| seconds * 1000.0);
-        let lifetime = claimed.into_iter().chain(announced).reduce(f64::min).unwrap_or(0.0);
-        let random = RandomState::new().hash_one(now) as f64 / u64::MAX as f64;
-        let refresh_after = self.schedule.refresh_after_ms(lifetime, random);
+        let lifetimes = claimed.into_iter().chain(announced).filter(|ms| *ms > 0.0);
+        let lifetime_ms = lifetimes.reduce(f64::min).unwrap_or(ASSUMED_LIFETIME_MS);
+        let refresh_after_ms = self.schedule.refresh_after_ms(lifetime_ms, random_share());
         Ok(Issued {
-            token: token.to_owned(),
-            refresh_ms: now.saturating_add(refresh_after as i64),
-            expires_ms: now.saturating_add(lifetime as i64),
+            value: token.to_owned(),
+            lifetime: Duration::from_millis(lifetime_ms as u64),
+            refresh_after: Duration::from_millis(refresh_after_ms as u64),
         })
+    }
+}
+
+impl Source for Provider {
+    type Value = String;
+    type Error = RequestError;
+
+    const AFTER_REFUSAL: &'static str =
+        "check the provider's URL and certificate, and this client's secret";
+
+    fn name(&self) -> String {
+        "an OAuth token".to_owned()
+    }
+
+    /// The secret is a setting, which is read only at the start.
+    fn hash_secret(&self) -> SecretHash {
+        SecretHash::default()
+    }
+
+    fn request(&self, _: Option<String>) -> Result<Issued<String>, Failure<RequestError>> {
+        self.request_token().map_err(|error| {
+            if error.is_final() { Failure::Refused(error) } else { Failure::Unavailable(error) }
+        })
+    }
+
+    fn thread_error(&self, error: SharedError) -> RequestError {
+        self.endpoint.error(RequestCause::Task(error))
     }
 }

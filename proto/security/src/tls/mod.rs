@@ -20,7 +20,7 @@
 //! | `revocation` | files and URLs with lists of revoked certificates | `URICertStore` |
 //! | `keys`, `groups` | own keys, signature schemes, key exchange | `SignatureScheme`, `NamedGroup` |
 //! | `reload` | changed files, certificates that end | `FileChangeWatcher` |
-//! | `renewal`, `kept` | whether a new certificate may replace the current one, and the doctor's note if not | |
+//! | `renewal` | whether a new certificate may replace the current one | |
 //! | `clients` | the ends of clients' certificates | |
 //! | `host` | whether a certificate is for the peer's host, in ZooKeeper | `ZKTrustManager` |
 //! | `own` | the faults that peers will find in a side's own certificate | `SslEngineValidator` |
@@ -45,7 +45,6 @@ mod groups;
 mod hash;
 mod host;
 mod jks;
-pub mod kept;
 mod keys;
 pub mod name;
 mod own;

@@ -14,12 +14,12 @@ use rustls::sign::CertifiedKey;
 use super::certificate::{Fields, Summary};
 use super::clients::{Clients, warning_step};
 use super::error::TlsError;
-use super::kept;
 use super::name::format_name;
 use super::pkix::Usage;
 use super::renewal::find_regression;
 use super::settings::{Material, Settings, read_file};
 use super::verify::PeerCheck;
+use crate::notes::KEPT_CERTIFICATES;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 
@@ -195,7 +195,7 @@ impl<C: Send + Sync + 'static> Live<C> {
 
         let reason = waiting.as_deref();
         if reason != watched.waiting.as_deref() {
-            kept::set(&self.name, reason);
+            KEPT_CERTIFICATES.set(&self.name, reason);
             if let Some(reason) = reason {
                 tracing::warn!("{}: {reason}. A start takes the new one as it is", self.name);
             }

@@ -208,6 +208,8 @@ pub struct Machine {
     pub certificates: BTreeSet<Certificate>,
     /// a sentence for each new certificate that a running server has not taken
     pub kept_certificates: BTreeSet<String>,
+    /// a sentence for each ticket or token that a running server cannot get
+    pub failed_logins: BTreeSet<String>,
     pub ensemble: Ensemble,
     pub deletions: Vec<Deletion>,
     pub missing_user: Option<MissingUser>,

@@ -14,8 +14,8 @@ use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::net::port_holder::{self, Holder};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::runner::{Runner, Service};
+use proto_security::notes::{FAILED_LOGINS, KEPT_CERTIFICATES};
 use proto_security::secrets::{HIDDEN, shown_value};
-use proto_security::tls::kept;
 
 use super::facts::{
     ConfigFile, Ensemble, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort,
@@ -94,8 +94,10 @@ pub(super) async fn inspect(
                 add_options(&mut file, server);
                 machine.servers.push(describe_server(server));
                 let folders = file.data_folders().into_iter().map(|(_, path)| PathBuf::from(path));
-                let kept = folders.chain(file.quorum_dir()).flat_map(|folder| kept::read(&folder));
-                machine.kept_certificates.extend(kept);
+                for folder in folders.chain(file.quorum_dir()) {
+                    machine.kept_certificates.extend(KEPT_CERTIFICATES.read(&folder));
+                    machine.failed_logins.extend(FAILED_LOGINS.read(&folder));
+                }
             }
             None => machine.taken_ports.extend(taken_ports(&file)),
         }

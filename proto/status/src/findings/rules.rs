@@ -71,6 +71,7 @@ rules! {
     Version: Some("version"), None;
     Certificate: Some("cert"), Some("certificate");
     ClientCertificate: Some("client-cert"), Some("client-certificate");
+    Login: Some("login"), None;
     Rights: Some("rights"), None;
     UnreadableZnode: Some("unreadable-znode"), None;
     Authorizer: Some("authorizer"), None;

@@ -9,9 +9,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use proto_client::four_letter::{self, Limits};
 use proto_runtime::metrics::Counter;
+use proto_security::notes::KEPT_CERTIFICATES;
 use proto_security::tls::{
     Accepted, Acceptor, Connector, HostError, HostRule, Password, Refusal, Remote, Settings,
-    Source, StoreSettings, Summary, TlsError, Usage, describe_needed_name, kept,
+    Source, StoreSettings, Summary, TlsError, Usage, describe_needed_name,
 };
 use tokio::net::TcpStream;
 
@@ -188,7 +189,7 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
     let store = own.read().map_err(TlsError::KeyStore)?;
     let mut trusted = Vec::from_iter(store.keys.into_iter().flat_map(|entry| entry.chain));
     // A kept certificate is no longer in the key store, so only its authority can vouch for it.
-    if !kept::read(&config.data_dir).is_empty() {
+    if !KEPT_CERTIFICATES.read(&config.data_dir).is_empty() {
         if let Some(Ok(authorities)) = tls.settings.trust_store.as_ref().map(StoreSettings::read) {
             trusted.extend(authorities.trusted);
         }

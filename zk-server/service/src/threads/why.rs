@@ -24,7 +24,7 @@ pub(crate) fn open_history(config: &Config) {
         Some(id) if config.members.distributed => format!("server {id}"),
         _ => "zk-server".to_owned(),
     };
-    proto_security::tls::kept::report_in(&config.data_dir);
+    proto_security::notes::report_in(&config.data_dir);
     history::open(&config.data_dir, &name);
 }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use proto_security::tls::kept;
+use proto_security::notes::KEPT_CERTIFICATES;
 use proto_status::control::unit_of_main_process;
 
 use super::Instance;
@@ -52,5 +52,5 @@ pub(super) fn run(instance: &Instance<'_>) -> ExitCode {
 fn find_kept_certificate(instance: &Instance<'_>) -> Option<String> {
     // The file outlasts the server.
     instance.find_server()?;
-    kept::read(Path::new(&instance.value("dataDir")?)).pop()
+    KEPT_CERTIFICATES.read(Path::new(&instance.value("dataDir")?)).pop()
 }

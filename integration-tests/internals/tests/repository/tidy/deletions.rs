@@ -61,7 +61,7 @@ const WITHOUT_USER_DATA: &[&str] = &[
     "broker/storage/src/shard/shared/clock_watch.rs",
     "proto/runtime/src/logging/rotate.rs",
     "proto/runtime/src/process/jps.rs",
-    "proto/security/src/tls/kept.rs",
+    "proto/security/src/notes.rs",
     "proto/status/src/history/files.rs",
     "proto/status/src/refused_data.rs",
     "proto/status/src/scrub.rs",

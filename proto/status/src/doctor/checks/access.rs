@@ -1,4 +1,4 @@
-//! Checks of certificates, of the AdminServer, and of the doctor's own rights.
+//! Checks of certificates, of the servers' logins, of the AdminServer, and of the doctor's own rights.
 
 use std::collections::BTreeSet;
 
@@ -46,6 +46,18 @@ pub(super) fn check_certificates(facts: &Facts) -> Vec<Finding> {
             };
             let finding = Rule::Certificate.finding(level, sentence, command);
             found.push(finding.on_machine(machine));
+        }
+    }
+    found
+}
+
+pub(super) fn check_logins(facts: &Facts) -> Vec<Finding> {
+    let command = "correct the keytab or the account, or make the KDC or the identity provider reachable: the server \
+                   opens no connections with this login after its last ticket or token has expired";
+    let mut found = Vec::new();
+    for machine in &facts.machines {
+        for sentence in &machine.failed_logins {
+            found.push(Rule::Login.warning(sentence, command).on_machine(machine));
         }
     }
     found

@@ -53,6 +53,7 @@ const CHECKS: &[Check] = &[
     machines::check_file_owners,
     machines::check_versions,
     access::check_certificates,
+    access::check_logins,
     access::check_rights,
     access::check_unreadable,
     ensemble::check_myid,

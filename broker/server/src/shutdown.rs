@@ -71,10 +71,12 @@ pub(crate) async fn shut_down(
     session_dir: PathBuf,
 ) {
     info!("[KafkaServer id={}] shutting down", broker.id);
+
+    // Other brokers may stop at the same time. Their batches need this follower, also in the epochs that a hand-over begins.
+    end_overlap(broker).await;
     if let Some(fetchers) = broker.replicas.fetchers() {
         fetchers.begin_stop();
     }
-    end_overlap(broker).await;
     if broker.config().controlled_shutdown_enable {
         broker.metrics.state.set(BrokerState::PendingControlledShutdown);
         controlled_shutdown(broker).await;
@@ -109,7 +111,8 @@ pub(crate) async fn shut_down(
     let _ = tokio::task::spawn_blocking(proto_status::history::close).await;
 }
 
-/// Leaves each producer with at most one unanswered batch in a partition, because Apache's broker may start on these logs next.
+/// Answers the overlapping batches, because Apache's broker may start on these logs next. A producer still repeats those whose
+/// answer was an error.
 async fn end_overlap(broker: &Broker) {
     broker.overlap.begin_stop();
     if timeout(OVERLAP_TIMEOUT, broker.overlap.wait_for_answers()).await.is_err() {

@@ -143,6 +143,8 @@ pub enum Seen<'a> {
     /// a producer's record was refused as out of order
     OutOfOrder {
         partition: &'a TopicPartition,
+        /// the first record of the batch, if the producer has sent later ones
+        followed: Option<u64>,
     },
     /// a broker begins a producer's batch while earlier ones have no answer
     Overlaps {
@@ -282,6 +284,8 @@ pub struct Facts {
     pub committed: BTreeMap<TopicPartition, Vec<Entry>>,
     /// the offset below which some replica has compacted
     pub compacted: BTreeMap<TopicPartition, i64>,
+    /// the offset below which the retention of some replica has deleted
+    pub expired: BTreeMap<TopicPartition, i64>,
     pub records: BTreeMap<(TopicPartition, i64, i32), u64>,
     pub states: BTreeMap<TopicPartition, LeaderAndIsr>,
     /// when each of them was written, and when brokers have last come or gone
@@ -312,6 +316,13 @@ impl Facts {
     /// Returns the offset from which every replica still has each record.
     pub fn compacted_end(&self, partition: &TopicPartition) -> i64 {
         self.compacted.get(partition).copied().unwrap_or(0)
+    }
+
+    /// Returns whether a record was committed, and the retention of some replica has deleted it since.
+    pub fn has_expired(&self, partition: &TopicPartition, value: u64) -> bool {
+        let end = self.expired.get(partition).map_or(0, |end| *end as usize);
+        let committed = self.committed.get(partition).into_iter().flatten();
+        committed.take(end).any(|entry| entry.value == value)
     }
 
     pub fn record_state(&self, partition: &TopicPartition, offset: i64) -> Option<RecordState> {

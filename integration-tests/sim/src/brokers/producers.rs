@@ -190,10 +190,12 @@ impl World {
                 self.plan_turn(at, BACKOFF);
             }
             Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::UNKNOWN_PRODUCER_ID) => {
+                let is_followed = producer.batches.len() > 1;
+                let followed = producer.batches[0].values.first().copied().filter(|_| is_followed);
                 producer.renew();
                 let has_open_requests = !producer.in_flight.is_empty();
                 let partition = &self.clients[at].partition.clone();
-                self.see(&Seen::OutOfOrder { partition });
+                self.see(&Seen::OutOfOrder { partition, followed });
                 if has_open_requests {
                     return self.restart_session(at);
                 }

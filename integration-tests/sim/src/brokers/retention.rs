@@ -100,6 +100,8 @@ impl World {
             let start = after.log_start;
             if start > before.log_start {
                 self.coverage.happened("retention deleted segments");
+                let expired = self.facts.expired.entry(partition.clone()).or_default();
+                *expired = start.max(*expired);
                 self.see(&Seen::Accident(AccidentEvent::Expires {
                     broker,
                     partition,

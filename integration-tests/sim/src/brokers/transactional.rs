@@ -202,7 +202,7 @@ impl World {
             }
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER | ErrorCode::UNKNOWN_PRODUCER_ID => {
                 let partition = &self.clients[at].partition.clone();
-                self.see(&Seen::OutOfOrder { partition });
+                self.see(&Seen::OutOfOrder { partition, followed: None });
                 return self.dies(at);
             }
             _ => return self.restart_session(at),

@@ -3,12 +3,20 @@
 
 use super::{Facts, Seen, UNCLEAN, Verdict};
 
-pub(super) fn check(_: &Facts, seen: &Seen<'_>) -> Verdict {
+pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
     let (partition, what) = match seen {
         Seen::Diverges { partition } => {
             (partition, "a consumer is told that its log is another one")
         }
-        Seen::OutOfOrder { partition } => (partition, "a producer is told that a batch is missing"),
+        // A stated limit: a restart keeps only a producer's last batch, and no search finds an earlier one that has expired.
+        Seen::OutOfOrder { partition, followed: Some(value) }
+            if facts.has_expired(partition, *value) =>
+        {
+            return Verdict::Silent;
+        }
+        Seen::OutOfOrder { partition, .. } => {
+            (partition, "a producer is told that a batch is missing")
+        }
         Seen::Acknowledged { .. } => return Verdict::Holds,
         _ => return Verdict::Silent,
     };

@@ -92,7 +92,7 @@ fn partition_of(seen: &Seen<'_>) -> Option<TopicPartition> {
         | Seen::Read { partition, .. }
         | Seen::ReadsOn { partition, .. }
         | Seen::Diverges { partition }
-        | Seen::OutOfOrder { partition }
+        | Seen::OutOfOrder { partition, .. }
         | Seen::Written { partition, .. }
         | Seen::Accident(
             AccidentEvent::Elected { partition, .. }

@@ -201,9 +201,14 @@ struct Servers {
 
 impl Servers {
     fn new(dir: &Path, kdc: &Kdc) -> Self {
+        Self::with_client(dir, kdc, &kdc.module(BROKER))
+    }
+
+    /// The broker logs in at ZooKeeper with this module.
+    fn with_client(dir: &Path, kdc: &Kdc, client: &str) -> Self {
         let (of_zookeeper, own) = (kdc.module(ZOOKEEPER), kdc.module(BROKER));
         let sections = format!(
-            "Server {{ {of_zookeeper} }};\nClient {{ {own} }};\nKafkaServer {{ {own} }};\n"
+            "Server {{ {of_zookeeper} }};\nClient {{ {client} }};\nKafkaServer {{ {own} }};\n"
         );
         let [(jaas, file), (krb5, path)] = kdc.properties("servers", &sections);
         let zookeeper = ZkConfig::new(&dir.join("zk"))
@@ -256,6 +261,41 @@ fn ticket_that_zookeeper_refuses_is_replaced() {
     let _zookeeper = servers.zookeeper.start_ours();
     servers.create_topic("after");
     assert_eq!(count_first_tickets(&kdc, BROKER), 2);
+}
+
+#[test]
+fn refused_ticket_from_a_cache_is_replaced() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(kdc) = Kdc::start_or_skip(dir.path(), &[BROKER, ZOOKEEPER]) else {
+        return;
+    };
+    let servers = Servers::with_client(dir.path(), &kdc, &kdc.kinit(BROKER).1);
+    let zookeeper = servers.zookeeper.start_ours();
+    let _broker = servers.start_broker();
+    servers.create_topic("before");
+
+    std::fs::rename(kdc.change_key(ZOOKEEPER), kdc.keytab(ZOOKEEPER)).unwrap();
+    drop(zookeeper);
+    let _zookeeper = servers.zookeeper.start_ours();
+    servers.create_topic("after");
+}
+
+#[test]
+fn account_that_is_enabled_again_needs_no_new_keytab() {
+    let dir = tempfile::tempdir().unwrap();
+    let own = format!("-maxlife 6s +requires_preauth {BROKER}");
+    let Some(kdc) = Kdc::start_or_skip(dir.path(), &[&own, ZOOKEEPER]) else {
+        return;
+    };
+    let servers = Servers::new(dir.path(), &kdc);
+    let _zookeeper = servers.zookeeper.start_ours();
+    let broker = servers.start_broker();
+    servers.create_topic("t");
+
+    kdc.administer(&format!("modprinc -allow_tix {BROKER}\n"));
+    wait_until("the broker's warning", || broker.log().contains("revoked; retrying"));
+    kdc.administer(&format!("modprinc +allow_tix {BROKER}\n"));
+    wait_until("the broker's new ticket", || broker.log().contains("has succeeded"));
 }
 
 #[test]

@@ -243,6 +243,10 @@ fn server_accepts_its_own_keys_under_any_version_and_no_others() {
             expected,
             "{setting} {in_keytab} {password}"
         );
+        if setting != "*" {
+            let cause = format!("this server uses only the keys of {setting}");
+            wait_until(&cause, || server.process.log().contains(&cause));
+        }
     }
 }
 

@@ -28,8 +28,8 @@ pub(crate) trait Source: Send + Sync + 'static {
     /// Tells the operator what follows a refusal.
     const AFTER_REFUSAL: &'static str;
 
-    /// Names the credential in messages.
-    fn name(&self) -> String;
+    /// Names the credential in messages. The failures of a source without a name are not reported.
+    fn name(&self) -> Option<String>;
 
     fn hash_secret(&self) -> SecretHash;
 
@@ -181,13 +181,14 @@ impl<S: Source> Shared<S> {
             self.answers.send_replace(());
         }
 
-        FAILED_LOGINS.set(&self.source.name(), None);
+        if let Some(name) = self.source.name() {
+            FAILED_LOGINS.set(&name, None);
+        }
     }
 
     fn apply(&self, effect: Effect<S::Error>) {
-        let name = self.source.name();
-        match effect {
-            Effect::Request => {
+        match (effect, self.source.name()) {
+            (Effect::Request, _) => {
                 let previous = self.lock().machine.last_value();
                 let answer = self.source.request(previous);
                 let next = self.lock().machine.handle(self.now(), Event::Answered(answer));
@@ -195,7 +196,7 @@ impl<S: Source> Shared<S> {
                     self.apply(report);
                 }
             }
-            Effect::ReportFailure(failure) => {
+            (Effect::ReportFailure(failure), Some(name)) => {
                 let (error, next) = match failure {
                     Failure::Refused(error) => (error, S::AFTER_REFUSAL),
                     Failure::Unavailable(error) => (error, "retrying"),
@@ -203,16 +204,19 @@ impl<S: Source> Shared<S> {
                 let sentence = format!("the request for {name} has failed: {error}; {next}");
                 FAILED_LOGINS.set(&name, Some(&sentence));
 
-                // Before the first credential, the login that waits for it reports the error.
+                // Before the first credential, the login that waits for it reports the error. A tool then ends.
                 let is_refresh = self.lock().machine.last_value().is_some();
                 if is_refresh {
                     warn!("{sentence}");
+                } else {
+                    info!("{sentence}");
                 }
             }
-            Effect::ReportRecovery => {
+            (Effect::ReportRecovery, Some(name)) => {
                 info!("the request for {name} has succeeded");
                 FAILED_LOGINS.set(&name, None);
             }
+            (Effect::ReportFailure(_) | Effect::ReportRecovery, None) => {}
         }
     }
 }

@@ -26,6 +26,8 @@ pub enum KerberosError {
     NullInPath,
     #[error("the keytab has no entry for this principal")]
     NotInKeytab,
+    #[error("the cache has no ticket-granting ticket")]
+    NotInCache,
 
     #[error("the ticket cache has no ticket (run kinit): {cause}")]
     EmptyCache { cause: Box<Self> },
@@ -57,6 +59,8 @@ pub enum KerberosError {
     IncompleteTicket,
     #[error("its ticket is refused: {cause}")]
     Ticket { cause: Box<Self> },
+    #[error("its ticket is refused: this server uses only the keys of {own}: {cause}")]
+    OtherServer { own: String, cause: Box<Self> },
     #[error("its last token is refused: {cause}")]
     LastToken { cause: Box<Self> },
 }
@@ -67,12 +71,10 @@ const TRANSIENT_CODES: [i32; 6] = [21, 29, 33, 34, 156, 220];
 const CLOCK_CODES: [i32; 6] = [10, 11, 32, 33, 37, 148];
 /// Ticket revoked, cannot be decrypted, is modified, has an unknown version of its key.
 const WITHDRAWN_CODES: [i32; 4] = [20, 31, 41, 44];
-/// The errors that a KDC sends. Higher numbers are the library's own.
-const KDC_CODES: std::ops::Range<i32> = 1..128;
-/// The error of a KDC that has a fault of its own, such as a locked database.
-const GENERIC_CODE: i32 = 60;
-/// The library has run out of ways to prove its key.
-const NO_PROOF_CODE: i32 = 210;
+/// The KDC refuses the proof of a key, its reply cannot be decrypted, the library has run out of ways to prove its key.
+const WRONG_KEY_CODES: [i32; 3] = [24, 31, 210];
+/// A ticket is for a principal whose keys the server does not have.
+const OTHER_SERVER_CODE: i32 = 35;
 
 impl KerberosError {
     /// Whether another try may succeed.
@@ -96,14 +98,18 @@ impl KerberosError {
         matches!(self, Self::Library { code, .. } if codes.contains(code))
     }
 
-    /// Whether a request for a first ticket has failed because the KDC refuses the key or the account.
+    /// Whether a request for a first ticket has failed because the key is wrong. Only those requests lock an account. An
+    /// account that is unknown, disabled or expired can be corrected without a new keytab, so it is tried again soon.
     pub(super) fn is_refusal_of_key(&self) -> bool {
-        let Self::Library { code, .. } = self else {
-            return false;
-        };
-        let is_of_kdc = KDC_CODES.contains(code) && *code != GENERIC_CODE;
-        let may_pass = self.is_transient() || self.has_code(&CLOCK_CODES);
-        (is_of_kdc || *code == NO_PROOF_CODE) && !may_pass
+        self.has_code(&WRONG_KEY_CODES)
+    }
+
+    /// Returns the error for a ticket that the server with this principal has refused.
+    pub(super) fn for_ticket(self, principal: Option<&str>) -> Self {
+        match principal.filter(|_| self.has_code(&[OTHER_SERVER_CODE])) {
+            Some(own) => Self::OtherServer { own: own.to_owned(), cause: self.into() },
+            None => Self::Ticket { cause: self.into() },
+        }
     }
 
     /// Whether a request for a server's ticket has failed because the KDC refuses the ticket-granting ticket.
@@ -120,11 +126,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_and_wrong_clocks_are_no_refusals_of_a_key() {
+    fn only_a_wrong_key_is_a_refusal_of_the_key() {
         let is_refusal =
             |code| KerberosError::Library { code, text: String::new() }.is_refusal_of_key();
-        // unknown, locked, expired, wrong with and without preauthentication
-        assert!([6, 18, 23, 24, 31].into_iter().all(is_refusal));
+        // with and without preauthentication
+        assert!([24, 31].into_iter().all(is_refusal));
+        // an account that is unknown, locked or expired
+        assert!(![6, 18, 23].into_iter().any(is_refusal));
         // clocks, a busy KDC, no KDC for the realm, no answer, no address, a missing file
         let missing_file = 2_i32.wrapping_sub(super::super::gss::ERROR_BASE);
         assert!(![11, 37, 29, 60, 154, 156, 220, missing_file].into_iter().any(is_refusal));

@@ -13,7 +13,7 @@ use proto::zk::client::{Exchange, ExchangeError};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::gss::{self, Context, Credential, Name};
-use super::tickets::Keytab;
+use super::tickets::Origin;
 use super::{Account, KerberosError, Service};
 use crate::SharedError;
 use crate::credential::Lease;
@@ -68,8 +68,8 @@ pub struct ClientExchange {
     /// text of `server`
     principal: String,
     step: ClientStep,
-    /// Tickets from `kinit` have none.
-    lease: Option<Lease<Keytab>>,
+    /// A server's ticket from the user's cache has none.
+    lease: Option<Lease<Origin>>,
 }
 
 /// A login that ends between the ticket and the server's proof counts as a refusal, because old servers only close the
@@ -221,7 +221,7 @@ impl ServerExchange {
         run_on_new_thread(SERVER_THREADS.clone(), move || {
             let keys = account.acceptor_credential()?;
             let (context, principal, proof) = Context::accept(&keys, &ticket)
-                .map_err(|error| KerberosError::Ticket { cause: error.into() })?;
+                .map_err(|error| error.for_ticket(account.principal()))?;
             let exchange = Box::new(Self {
                 context,
                 client: Client {

@@ -1,12 +1,12 @@
-//! The calls of libkrb5 for which GSS-API has no form: a keytab with the keys of one principal, and a request for a
-//! first ticket that the library does not repeat by itself.
+//! The calls of libkrb5 for which GSS-API has no form: a keytab with the keys of one principal, a request for a first
+//! ticket that the library does not repeat by itself, and a copy of a cache without its tickets for servers.
 #![allow(unsafe_code, reason = "calls a C library")]
 
 use std::ffi::{CStr, CString, c_uint};
 use std::ptr::{null, null_mut};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::gss::{Api, ERROR_BASE, Handle, api};
+use super::gss::{Api, Credential, ERROR_BASE, Handle, api};
 use super::{KerberosError, Principal};
 
 /// `krb5_keytab_entry`, with its `krb5_keyblock`.
@@ -29,8 +29,21 @@ struct KeyBlock {
     contents: *mut u8,
 }
 
-/// Room for a `krb5_creds`, which has 120 bytes on 64-bit machines. Only the library reads it.
-pub(super) type Creds = [u64; 32];
+/// `krb5_creds`, which has 120 bytes on 64-bit machines.
+#[repr(C)]
+pub(super) struct Creds {
+    magic: i32,
+    client: Handle,
+    server: Handle,
+    /// Only the library reads these fields.
+    rest: [u64; 29],
+}
+
+impl Default for Creds {
+    fn default() -> Self {
+        Self { magic: 0, client: null_mut(), server: null_mut(), rest: [0; 29] }
+    }
+}
 
 /// A `krb5_context`. It outlives the handles that were made with it.
 struct Library {
@@ -257,6 +270,45 @@ impl MemoryCache {
             unsafe { (library.api.krb5_cc_resolve)(library.context, text.as_ptr(), &mut handle) };
         library.check(status)?;
         Ok(Self { name, handle, library })
+    }
+
+    /// Returns a cache with the ticket-granting tickets of a credential, and with no others.
+    pub(super) fn with_granting_tickets_of(credential: &Credential) -> Result<Self, KerberosError> {
+        let all = Self::new()?;
+        // SAFETY: the cache is live.
+        unsafe { credential.copy_tickets(all.handle)? };
+
+        let granting = Self::new()?;
+        let Library { api, context } = granting.library;
+        let (mut cursor, mut creds) = (null_mut(), Creds::default());
+        let mut has_ticket = false;
+        let mut status = 0;
+
+        // SAFETY: both caches are live. Each result is used only after its call has succeeded, and is released once.
+        unsafe {
+            granting.library.check((api.krb5_cc_start_seq_get)(
+                context,
+                all.handle,
+                &mut cursor,
+            ))?;
+            while status == 0
+                && (api.krb5_cc_next_cred)(context, all.handle, &mut cursor, &mut creds) == 0
+            {
+                if granting.library.format_principal(creds.server).starts_with("krbtgt/") {
+                    if !std::mem::replace(&mut has_ticket, true) {
+                        status = (api.krb5_cc_initialize)(context, granting.handle, creds.client);
+                    }
+                    if status == 0 {
+                        status = (api.krb5_cc_store_cred)(context, granting.handle, &mut creds);
+                    }
+                }
+                (api.krb5_free_cred_contents)(context, &mut creds);
+            }
+            (api.krb5_cc_end_seq_get)(context, all.handle, &mut cursor);
+        }
+
+        granting.library.check(status)?;
+        if has_ticket { Ok(granting) } else { Err(KerberosError::NotInCache) }
     }
 
     /// The name for GSS-API.

@@ -304,7 +304,8 @@ impl Plan {
         if is_pipelined { plan.with_pipelining() } else { plan }
     }
 
-    fn without_accidents(seed: u64) -> Self {
+    /// With faults of all kinds or with slow machines, and with one request of each producer in flight.
+    pub fn without_accidents(seed: u64) -> Self {
         let mut plan = Self::calm(seed);
         // No seed that has failed with another plan has this remainder.
         if seed % 16 == 6 {

@@ -232,7 +232,7 @@ fn seeds_that_have_failed_once_pass() {
 /// Runs a seed that meets one of the limits of repairs in docs/reference/promises.md. If it passes, either that limit is gone,
 /// or the seed no longer has this damage.
 fn expect_other_records(seed: u64, partition: &str) {
-    let plan = Plan { forges_epochs: true, ..Plan::random(seed) };
+    let plan = Plan { forges_epochs: true, ..Plan::without_accidents(seed) };
     let failure = World::new(plan).run().expect_err("a known limit");
     assert_eq!(failure.property, sim::brokers::rot::RULE, "{failure}");
     assert!(failure.what.contains(&format!("serves other records of {partition} ")), "{failure}");
@@ -243,7 +243,7 @@ fn expect_other_records(seed: u64, partition: &str) {
 fn flipped_leader_epoch_is_an_expected_failure() {
     for seed in [1_798_850_591_748, 1_799_153_212_862] {
         expect_other_records(seed, "__consumer_offsets-0");
-        run(Plan::random(seed));
+        run(Plan::without_accidents(seed));
     }
 }
 

@@ -190,6 +190,31 @@ fn failed_kerberos_logins_name_their_cause() {
     continues(&alice, "Cannot contact any KDC");
 }
 
+#[test]
+fn tool_removes_a_refused_ticket_from_its_cache() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(kdc) = Kdc::start_or_skip(dir.path(), &[SERVER, "alice"]) else {
+        return;
+    };
+    let server = config(&dir.path().join("zk"), &kdc, &kdc.module(SERVER)).start_ours();
+    let (cache, named) = kdc.kinit("alice");
+    let bare = "com.sun.security.auth.module.Krb5LoginModule required useTicketCache=true";
+
+    for module in [named, format!("{bare};"), format!("{bare} principal=alice;")] {
+        let options = client(&kdc, "alice", &module);
+        let is_admitted = || {
+            let mut program = Command::new(binary("zk-cli"));
+            program.env_remove("JVMFLAGS").env("CLIENT_JVMFLAGS", &options);
+            program.env("KRB5CCNAME", &cache).args(["-server", &server.connect_string(), "whoami"]);
+            run(program, b"").stdout.contains("sasl: alice")
+        };
+        assert!(is_admitted(), "{module}");
+
+        std::fs::rename(kdc.change_key(SERVER), kdc.keytab(SERVER)).unwrap();
+        assert_eq!([is_admitted(), is_admitted()], [false, true], "{module}");
+    }
+}
+
 /// Writes a keytab from passwords, as administrators of Active Directory do. Each key gets version 1.
 fn write_keytab(kdc: &Kdc, keytab: &Path, entries: &[(&str, &str)]) {
     let add = |(principal, password): &(&str, &str)| {

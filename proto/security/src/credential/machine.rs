@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Time between two requests that the refusals of peers cause.
-const PEER_REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const PEER_REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Time between the arrival of a credential and the next request, whatever its lifetime is.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two ticks after a failure. Each tick can bring a new secret.

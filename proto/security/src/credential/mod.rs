@@ -18,7 +18,7 @@ use tracing::{info, warn};
 use crate::SharedError;
 use crate::notes::FAILED_LOGINS;
 use machine::{Effect, Event, Machine, Offer, Time};
-pub(crate) use machine::{Failure, Issued, Missing, Policy, SecretHash};
+pub(crate) use machine::{Failure, Issued, Missing, PEER_REFUSAL_INTERVAL, Policy, SecretHash};
 
 /// A KDC or an identity provider, with the secret for it. Only the owner's thread makes calls that wait.
 pub(crate) trait Source: Send + Sync + 'static {
@@ -28,8 +28,8 @@ pub(crate) trait Source: Send + Sync + 'static {
     /// Tells the operator what follows a refusal.
     const AFTER_REFUSAL: &'static str;
 
-    /// Names the credential in messages. The failures of a source without a name are not reported.
-    fn name(&self) -> Option<String>;
+    /// Names the credential in messages.
+    fn name(&self) -> String;
 
     fn hash_secret(&self) -> SecretHash;
 
@@ -86,6 +86,10 @@ impl<S: Source> Owner<S> {
 
     pub(crate) fn source(&self) -> &S {
         &self.0.source
+    }
+
+    pub(crate) fn has_valid_credential(&self) -> bool {
+        matches!(self.0.lock().machine.offer(self.0.now()), Offer::Ready { .. })
     }
 
     /// Takes the credential. Waits for the source only if no valid one is there.
@@ -181,14 +185,13 @@ impl<S: Source> Shared<S> {
             self.answers.send_replace(());
         }
 
-        if let Some(name) = self.source.name() {
-            FAILED_LOGINS.set(&name, None);
-        }
+        FAILED_LOGINS.set(&self.source.name(), None);
     }
 
     fn apply(&self, effect: Effect<S::Error>) {
-        match (effect, self.source.name()) {
-            (Effect::Request, _) => {
+        let name = self.source.name();
+        match effect {
+            Effect::Request => {
                 let previous = self.lock().machine.last_value();
                 let answer = self.source.request(previous);
                 let next = self.lock().machine.handle(self.now(), Event::Answered(answer));
@@ -196,7 +199,7 @@ impl<S: Source> Shared<S> {
                     self.apply(report);
                 }
             }
-            (Effect::ReportFailure(failure), Some(name)) => {
+            Effect::ReportFailure(failure) => {
                 let (error, next) = match failure {
                     Failure::Refused(error) => (error, S::AFTER_REFUSAL),
                     Failure::Unavailable(error) => (error, "retrying"),
@@ -212,11 +215,10 @@ impl<S: Source> Shared<S> {
                     info!("{sentence}");
                 }
             }
-            (Effect::ReportRecovery, Some(name)) => {
+            Effect::ReportRecovery => {
                 info!("the request for {name} has succeeded");
                 FAILED_LOGINS.set(&name, None);
             }
-            (Effect::ReportFailure(_) | Effect::ReportRecovery, None) => {}
         }
     }
 }

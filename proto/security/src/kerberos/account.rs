@@ -5,10 +5,17 @@ use proto::java::text::is_word;
 
 use super::gss::{self, Credential, Usage};
 use super::krb5::OwnKeys;
-use super::tickets::{self, Origin, UserCache};
+use super::tickets::{self, Keytab};
+use super::user_cache::UserCache;
 use super::{CONFIG_VARIABLE, Client, KerberosError};
 use crate::SharedError;
 use crate::credential::Lease;
+
+/// The place from which a login has its tickets.
+pub(super) enum Origin {
+    Keytab(Lease<Keytab>),
+    Cache(UserCache),
+}
 
 /// The settings of a `Krb5LoginModule`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -128,50 +135,32 @@ impl Account {
         })
     }
 
-    /// Calls `use_tickets` with the tickets from the cache, and after a failure with those from the keytab. Also returns the
-    /// lease from their owner. Can wait for a KDC.
+    /// Calls `use_tickets` with the ticket cache, and after a failure with the tickets from the keytab. Can wait for a KDC.
     pub(super) fn with_tickets<T>(
         &self,
         use_tickets: impl Fn(Credential) -> Result<T, KerberosError>,
-    ) -> Result<(T, Option<Lease<Origin>>), KerberosError> {
+    ) -> Result<(T, Origin), KerberosError> {
         let keytab = self.keytab.as_deref().zip(self.principal());
-        if self.uses_cache {
-            let used = self.with_cache(&use_tickets);
+
+        // A look at an expired cache makes the library wait for a KDC.
+        let uses_keytab = || keytab.is_some_and(|(path, name)| tickets::are_valid(name, path));
+        if self.uses_cache && !uses_keytab() {
+            let principal = self.principal().map(str::to_owned);
+            let cache = UserCache { principal, name: self.cache.clone() };
+            let used = cache.credential().and_then(&use_tickets);
             if used.is_ok() || keytab.is_none() {
-                return used;
+                return used.map(|result| (result, Origin::Cache(cache)));
             }
         }
 
         let (keytab, name) = keytab.unwrap_or_default();
-        let lease = tickets::take_for_keytab(name, keytab)?;
+        let lease = tickets::take(name, keytab)?;
         match lease.value.credential().and_then(use_tickets) {
-            Ok(result) => Ok((result, Some(lease))),
+            Ok(result) => Ok((result, Origin::Keytab(lease))),
             Err(error) if error.is_refusal_of_ticket() => {
                 lease.report_refusal();
                 Err(KerberosError::Stale { cause: error.into() })
             }
-            Err(error) => Err(error),
-        }
-    }
-
-    fn with_cache<T>(
-        &self,
-        use_tickets: impl Fn(Credential) -> Result<T, KerberosError>,
-    ) -> Result<(T, Option<Lease<Origin>>), KerberosError> {
-        let principal = self.principal().map(str::to_owned);
-        let cache = UserCache { principal, name: self.cache.clone() };
-        let Some(lease) = tickets::take_for_cache(cache.clone()) else {
-            // The cache may have a ticket for this very server. Otherwise its error names the cause.
-            return Ok((use_tickets(cache.credential()?)?, None));
-        };
-
-        match lease.value.credential().and_then(&use_tickets) {
-            Ok(result) => Ok((result, Some(lease))),
-            Err(error) if error.is_refusal_of_ticket() => {
-                lease.report_refusal();
-                Err(error)
-            }
-            Err(error) if error.is_transient() => Ok((use_tickets(cache.credential()?)?, None)),
             Err(error) => Err(error),
         }
     }

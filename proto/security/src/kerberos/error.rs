@@ -26,8 +26,6 @@ pub enum KerberosError {
     NullInPath,
     #[error("the keytab has no entry for this principal")]
     NotInKeytab,
-    #[error("the cache has no ticket-granting ticket")]
-    NotInCache,
 
     #[error("the ticket cache has no ticket (run kinit): {cause}")]
     EmptyCache { cause: Box<Self> },

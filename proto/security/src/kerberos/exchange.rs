@@ -12,11 +12,10 @@ use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 use proto::zk::client::{Exchange, ExchangeError};
 use tokio::sync::{Semaphore, oneshot};
 
+use super::account::Origin;
 use super::gss::{self, Context, Credential, Name};
-use super::tickets::Origin;
 use super::{Account, KerberosError, Service};
 use crate::SharedError;
-use crate::credential::Lease;
 
 /// Size of the largest ticket of Active Directory.
 pub const MAX_TOKEN_BYTES: usize = 64 << 10;
@@ -68,16 +67,20 @@ pub struct ClientExchange {
     /// text of `server`
     principal: String,
     step: ClientStep,
-    /// A server's ticket from the user's cache has none.
-    lease: Option<Lease<Origin>>,
+    /// It is `None` only while the first step runs.
+    origin: Option<Origin>,
 }
 
 /// A login that ends between the ticket and the server's proof counts as a refusal, because old servers only close the
 /// connection. After the proof, a new ticket would not change the server's answer.
 impl Drop for ClientExchange {
     fn drop(&mut self) {
-        if let (ClientStep::AwaitsProof, Some(lease)) = (&self.step, &self.lease) {
-            lease.report_refusal();
+        match (&self.step, &self.origin) {
+            (ClientStep::AwaitsProof, Some(Origin::Keytab(lease))) => lease.report_refusal(),
+            (ClientStep::AwaitsProof, Some(Origin::Cache(cache))) => {
+                cache.report_refusal(&self.principal)
+            }
+            _ => {}
         }
     }
 }
@@ -100,7 +103,7 @@ impl ClientExchange {
     pub async fn begin(account: Account, service: Service) -> Result<Self, KerberosError> {
         run_on_new_thread(client_thread(&account, &service), move || {
             let principal = service.principal();
-            let (mut exchange, lease) = account.with_tickets(|credential| {
+            let (mut exchange, origin) = account.with_tickets(|credential| {
                 let mut context = Context::new();
                 let server = Name::new(&principal)?;
                 let (ticket, _) = context.initiate(&credential, &server, &[]).map_err(|error| {
@@ -112,14 +115,14 @@ impl ClientExchange {
                     server,
                     principal: principal.clone(),
                     step: ClientStep::HasTicket(ticket),
-                    lease: None,
+                    origin: None,
                 })
             })?;
 
-            if let Some(lease) = &lease {
+            if let Origin::Keytab(lease) = &origin {
                 lease.value.record_server(&principal);
             }
-            exchange.lease = lease;
+            exchange.origin = Some(origin);
             Ok(exchange)
         })
         .await

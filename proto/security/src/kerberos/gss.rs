@@ -112,7 +112,6 @@ functions! {
     gss_unwrap(Status, Handle, *const Buffer, *mut Buffer, *mut c_int, *mut u32) -> u32;
     gss_display_status(Status, u32, c_int, *const Oid, *mut u32, *mut Buffer) -> u32;
     gss_release_buffer(Status, *mut Buffer) -> u32;
-    gss_krb5_copy_ccache(Status, Handle, Handle) -> u32;
     krb5_init_context(*mut Handle) -> i32;
     krb5_free_context(Handle) -> ();
     krb5_get_default_realm(Handle, *mut *mut c_char) -> i32;
@@ -133,11 +132,11 @@ functions! {
     krb5_kt_add_entry(Handle, Handle, *mut Entry) -> i32;
     krb5_free_keytab_entry_contents(Handle, *mut Entry) -> i32;
     krb5_cc_resolve(Handle, *const c_char, *mut Handle) -> i32;
-    krb5_cc_initialize(Handle, Handle, Handle) -> i32;
-    krb5_cc_store_cred(Handle, Handle, *mut Creds) -> i32;
-    krb5_cc_start_seq_get(Handle, Handle, *mut Handle) -> i32;
-    krb5_cc_next_cred(Handle, Handle, *mut Handle, *mut Creds) -> i32;
-    krb5_cc_end_seq_get(Handle, Handle, *mut Handle) -> i32;
+    krb5_cc_default(Handle, *mut Handle) -> i32;
+    krb5_cc_cache_match(Handle, Handle, *mut Handle) -> i32;
+    krb5_cc_get_principal(Handle, Handle, *mut Handle) -> i32;
+    krb5_cc_remove_cred(Handle, Handle, i32, *mut Creds) -> i32;
+    krb5_cc_close(Handle, Handle) -> i32;
     krb5_cc_destroy(Handle, Handle) -> i32;
     krb5_get_init_creds_opt_alloc(Handle, *mut Handle) -> i32;
     krb5_get_init_creds_opt_set_out_ccache(Handle, Handle, Handle) -> i32;
@@ -322,19 +321,6 @@ impl Credential {
             )
         };
         api.check(major, minor).map(|_| Self(credential))
-    }
-
-    /// Copies all tickets of a client into a cache.
-    ///
-    /// # Safety
-    ///
-    /// The cache is live.
-    pub(super) unsafe fn copy_tickets(&self, cache: Handle) -> Result<(), KerberosError> {
-        let api = api()?;
-        let mut minor = 0;
-        // SAFETY: the credential and the cache are live.
-        let major = unsafe { (api.gss_krb5_copy_ccache)(&mut minor, self.0.0, cache) };
-        api.check(major, minor).map(drop)
     }
 
     /// The time that is left to a client's ticket. Fails if it has expired, which [`Self::acquire`] does not notice.

@@ -1,12 +1,12 @@
 //! The calls of libkrb5 for which GSS-API has no form: a keytab with the keys of one principal, a request for a first
-//! ticket that the library does not repeat by itself, and a copy of a cache without its tickets for servers.
+//! ticket that the library does not repeat by itself, and the removal of a ticket.
 #![allow(unsafe_code, reason = "calls a C library")]
 
 use std::ffi::{CStr, CString, c_uint};
 use std::ptr::{null, null_mut};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::gss::{Api, Credential, ERROR_BASE, Handle, api};
+use super::gss::{Api, ERROR_BASE, Handle, api};
 use super::{KerberosError, Principal};
 
 /// `krb5_keytab_entry`, with its `krb5_keyblock`.
@@ -246,6 +246,49 @@ impl Drop for OwnKeys {
     }
 }
 
+/// Removes a server's ticket from the cache with this name, or else from the client's cache, or else from the default one.
+pub(super) fn remove_ticket(
+    name: Option<&str>,
+    client: Option<&str>,
+    server: &str,
+) -> Result<(), KerberosError> {
+    let library = Library::new()?;
+    let Library { api, context } = library;
+    let name = name.map(c_string).transpose()?;
+    let client = client.map(c_string).transpose()?;
+    let server = c_string(server)?;
+    let (mut cache, mut owner, mut wanted) = (null_mut(), null_mut(), Creds::default());
+
+    // SAFETY: all pointers are to live values, and each result is used only after its call has succeeded.
+    let mut remove = || unsafe {
+        let opened = match (&name, &client) {
+            (Some(name), _) => (api.krb5_cc_resolve)(context, name.as_ptr(), &mut cache),
+            (None, Some(client)) => {
+                library.check((api.krb5_parse_name)(context, client.as_ptr(), &mut owner))?;
+                (api.krb5_cc_cache_match)(context, owner, &mut cache)
+            }
+            (None, None) => (api.krb5_cc_default)(context, &mut cache),
+        };
+        library.check(opened)?;
+
+        library.check((api.krb5_cc_get_principal)(context, cache, &mut wanted.client))?;
+        library.check((api.krb5_parse_name)(context, server.as_ptr(), &mut wanted.server))?;
+        library.check((api.krb5_cc_remove_cred)(context, cache, 0, &mut wanted))
+    };
+    let removed = remove();
+
+    // SAFETY: the library has made each handle that is not null. It frees a null principal without an effect.
+    unsafe {
+        for principal in [owner, wanted.client, wanted.server] {
+            (api.krb5_free_principal)(context, principal);
+        }
+        if !cache.is_null() {
+            (api.krb5_cc_close)(context, cache);
+        }
+    }
+    removed
+}
+
 /// A ticket cache in memory, which ends with this value.
 pub(super) struct MemoryCache {
     name: String,
@@ -270,45 +313,6 @@ impl MemoryCache {
             unsafe { (library.api.krb5_cc_resolve)(library.context, text.as_ptr(), &mut handle) };
         library.check(status)?;
         Ok(Self { name, handle, library })
-    }
-
-    /// Returns a cache with the ticket-granting tickets of a credential, and with no others.
-    pub(super) fn with_granting_tickets_of(credential: &Credential) -> Result<Self, KerberosError> {
-        let all = Self::new()?;
-        // SAFETY: the cache is live.
-        unsafe { credential.copy_tickets(all.handle)? };
-
-        let granting = Self::new()?;
-        let Library { api, context } = granting.library;
-        let (mut cursor, mut creds) = (null_mut(), Creds::default());
-        let mut has_ticket = false;
-        let mut status = 0;
-
-        // SAFETY: both caches are live. Each result is used only after its call has succeeded, and is released once.
-        unsafe {
-            granting.library.check((api.krb5_cc_start_seq_get)(
-                context,
-                all.handle,
-                &mut cursor,
-            ))?;
-            while status == 0
-                && (api.krb5_cc_next_cred)(context, all.handle, &mut cursor, &mut creds) == 0
-            {
-                if granting.library.format_principal(creds.server).starts_with("krbtgt/") {
-                    if !std::mem::replace(&mut has_ticket, true) {
-                        status = (api.krb5_cc_initialize)(context, granting.handle, creds.client);
-                    }
-                    if status == 0 {
-                        status = (api.krb5_cc_store_cred)(context, granting.handle, &mut creds);
-                    }
-                }
-                (api.krb5_free_cred_contents)(context, &mut creds);
-            }
-            (api.krb5_cc_end_seq_get)(context, all.handle, &mut cursor);
-        }
-
-        granting.library.check(status)?;
-        if has_ticket { Ok(granting) } else { Err(KerberosError::NotInCache) }
     }
 
     /// The name for GSS-API.

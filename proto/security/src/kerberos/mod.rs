@@ -19,6 +19,7 @@ mod krb5;
 mod rules;
 mod service;
 mod tickets;
+mod user_cache;
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;

@@ -1,7 +1,5 @@
-//! A client's tickets. A process has one owner for each principal and its keytab or cache, however many JAAS sections name them.
-//!
-//! Each process gets its own tickets for servers, as in Java. One from the user's cache may be outdated, and would be shown until
-//! the next `kinit`. So it is used only while no KDC answers.
+//! The tickets that a client gets with a keytab. A process has one owner for each principal and keytab, however many JAAS
+//! sections name them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,21 +21,7 @@ const REFRESH_JITTER: f64 = 0.05;
 const MAX_KNOWN_SERVERS: usize = 256;
 
 /// The owners live as long as the process, because they remember which keys a KDC has refused.
-static OWNERS: Mutex<BTreeMap<Origin, Arc<Owner<Origin>>>> = Mutex::new(BTreeMap::new());
-
-/// The source of a ticket-granting ticket.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Origin {
-    Keytab(Keytab),
-    Cache(UserCache),
-}
-
-/// A cache that `kinit` fills. The library has a default for each part that is missing.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct UserCache {
-    pub(super) principal: Option<String>,
-    pub(super) name: Option<String>,
-}
+static OWNERS: Mutex<BTreeMap<Keytab, Arc<Owner<Keytab>>>> = Mutex::new(BTreeMap::new());
 
 /// A principal, with its realm if one is known, and the file with its keys.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,29 +32,28 @@ pub(super) struct Keytab {
 
 /// A ticket-granting ticket, and the tickets for servers that were obtained with it.
 pub(super) struct Tickets {
-    origin: Origin,
     cache: MemoryCache,
     servers: Mutex<BTreeSet<String>>,
 }
 
-fn find_owner(origin: Origin) -> Arc<Owner<Origin>> {
-    let mut owners = OWNERS.lock().unwrap_or_else(PoisonError::into_inner);
-    let create = |origin: &Origin| Arc::new(Owner::new(origin.clone(), Policy::FOR_TICKETS));
-    owners.entry(origin).or_insert_with_key(create).clone()
-}
-
-/// Takes the tickets that follow from a cache, if it has a valid ticket-granting ticket.
-pub(super) fn take_for_cache(cache: UserCache) -> Option<Lease<Origin>> {
-    find_owner(Origin::Cache(cache)).take_blocking().ok()
-}
-
-/// Takes the tickets of a principal. Waits for a KDC only if no valid ones are there.
-pub(super) fn take_for_keytab(principal: &str, path: &str) -> Result<Lease<Origin>, KerberosError> {
+fn find_owner(principal: &str, path: &str) -> Arc<Owner<Keytab>> {
     let realm = if principal.contains('@') { None } else { gss::realm(None) };
     let realm = realm.map_or_else(String::new, |realm| format!("@{realm}"));
     let keytab = Keytab { principal: format!("{principal}{realm}"), path: path.to_owned() };
 
-    find_owner(Origin::Keytab(keytab)).take_blocking().map_err(|missing| {
+    let mut owners = OWNERS.lock().unwrap_or_else(PoisonError::into_inner);
+    let create = |keytab: &Keytab| Arc::new(Owner::new(keytab.clone(), Policy::FOR_TICKETS));
+    owners.entry(keytab).or_insert_with_key(create).clone()
+}
+
+/// Returns whether a keytab has already given tickets that are still valid.
+pub(super) fn are_valid(principal: &str, path: &str) -> bool {
+    find_owner(principal, path).has_valid_credential()
+}
+
+/// Takes the tickets of a principal. Waits for a KDC only if no valid ones are there.
+pub(super) fn take(principal: &str, path: &str) -> Result<Lease<Keytab>, KerberosError> {
+    find_owner(principal, path).take_blocking().map_err(|missing| {
         let error = KerberosError::KeytabLogin {
             principal: principal.to_owned(),
             keytab: path.to_owned(),
@@ -90,69 +73,39 @@ impl Tickets {
         self.servers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records that the cache has a ticket for this server. The user's cache gets one too, while the KDC is known to answer.
+    /// Records that the cache has a ticket for this server.
     pub(super) fn record_server(&self, server: &str) {
         let mut servers = self.servers();
-        let is_new = servers.len() < MAX_KNOWN_SERVERS && servers.insert(server.to_owned());
-        drop(servers);
-
-        if let (true, Origin::Cache(cache)) = (is_new, &self.origin) {
-            // Only a later process misses this ticket, and only during an outage.
-            let _ = cache.credential().and_then(|credential| request_for(server, &credential));
+        if servers.len() < MAX_KNOWN_SERVERS {
+            servers.insert(server.to_owned());
         }
     }
 
-    /// Gets tickets for the servers of `previous`, so that a later outage of the KDC does not stop logins there. Fails if
-    /// the KDC is silent.
-    fn inherit_servers(
-        &self,
-        previous: &Self,
-        credential: &Credential,
-    ) -> Result<(), KerberosError> {
+    /// Gets tickets for the servers of `previous`, so that a later outage of the KDC does not stop logins there.
+    fn inherit_servers(&self, previous: &Self, credential: &Credential) {
         let servers = previous.servers().clone();
         for server in servers {
-            match request_for(&server, credential) {
-                Ok(()) => self.record_server(&server),
-                Err(error) if error.is_transient() => return Err(error),
+            let name = Name::new(&server);
+            match name.and_then(|name| Context::new().initiate(credential, &name, &[])) {
+                Ok(_) => self.record_server(&server),
+                Err(error) if error.is_transient() => return,
                 // The next login at that server reports the error.
                 Err(_) => {}
             }
         }
-        Ok(())
     }
 }
 
-/// Has the library put a ticket for this server into the credential's cache, unless one is there.
-fn request_for(server: &str, credential: &Credential) -> Result<(), KerberosError> {
-    Context::new().initiate(credential, &Name::new(server)?, &[]).map(drop)
-}
-
-impl UserCache {
-    pub(super) fn credential(&self) -> Result<Credential, KerberosError> {
-        let store = self.name.as_ref().map(|name| (c"ccache", name.clone()));
-        Credential::acquire(self.principal.as_deref(), Usage::Client, store.as_slice())
-            .map_err(|error| KerberosError::EmptyCache { cause: error.into() })
-    }
-}
-
-impl Origin {
+impl Keytab {
     fn request_tickets(
         &self,
         previous: Option<&Tickets>,
     ) -> Result<Issued<Arc<Tickets>>, KerberosError> {
-        let cache = match self {
-            Self::Keytab(Keytab { principal, path }) => {
-                OwnKeys::read(path, principal)?.request_ticket()?
-            }
-            Self::Cache(cache) => MemoryCache::with_granting_tickets_of(&cache.credential()?)?,
-        };
-        let tickets = Tickets { origin: self.clone(), cache, servers: Mutex::default() };
+        let cache = OwnKeys::read(&self.path, &self.principal)?.request_ticket()?;
+        let tickets = Tickets { cache, servers: Mutex::default() };
         let credential = tickets.credential()?;
-
-        let inherited = previous.map(|previous| tickets.inherit_servers(previous, &credential));
-        // A copy is no sign that the KDC answers, and the former tickets for servers may still be valid.
-        if let (Self::Cache(_), Some(Err(error))) = (self, inherited) {
-            return Err(error);
+        if let Some(previous) = previous {
+            tickets.inherit_servers(previous, &credential);
         }
 
         // The library counts whole seconds, and the last one has begun.
@@ -162,30 +115,19 @@ impl Origin {
     }
 }
 
-impl Source for Origin {
+impl Source for Keytab {
     type Value = Arc<Tickets>;
     type Error = KerberosError;
 
     const AFTER_REFUSAL: &'static str = "to keep the account from being locked, this key is tried again only when the \
         keytab changes, after 30 minutes, or after a restart";
 
-    fn name(&self) -> Option<String> {
-        match self {
-            Self::Keytab(Keytab { principal, path }) => {
-                Some(format!("a ticket of {principal} with the keytab {path}"))
-            }
-            // An empty cache is usual next to a keytab. Without one, each login names the cause.
-            Self::Cache(_) => None,
-        }
+    fn name(&self) -> String {
+        format!("a ticket of {} with the keytab {}", self.principal, self.path)
     }
 
     fn hash_secret(&self) -> SecretHash {
-        match self {
-            Self::Keytab(keytab) => {
-                Sha256::digest(read_file(&keytab.path).unwrap_or_default()).into()
-            }
-            Self::Cache(_) => SecretHash::default(),
-        }
+        Sha256::digest(read_file(&self.path).unwrap_or_default()).into()
     }
 
     fn request(

@@ -269,8 +269,8 @@ impl Source for Provider {
     const AFTER_REFUSAL: &'static str =
         "check the provider's URL and certificate, and this client's secret";
 
-    fn name(&self) -> Option<String> {
-        Some("an OAuth token".to_owned())
+    fn name(&self) -> String {
+        "an OAuth token".to_owned()
     }
 
     /// The secret is a setting, which is read only at the start.

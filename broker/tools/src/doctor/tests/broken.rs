@@ -423,6 +423,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "CN=pi1 in server.pem expires in 29 days",
     ),
     ("cert", |f| f.machines[0].certificates = [certificate(-1)].into(), "expired on 2030-01-04"),
+    ("login", |f| f.machines[0].failed_logins = ["no KDC answers".into()].into(), "no KDC answers"),
     (
         "rights",
         |f| (kafka(f).is_cluster_forbidden, kafka(f).topics) = (true, Vec::new()),

@@ -54,6 +54,12 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
     }
 
     let max_in_flight = set.parse_value("max.in.flight.requests.per.connection")?;
+    if max_in_flight > Some(NonZeroUsize::MIN) {
+        tracing::warn!(
+            "The configuration 'max.in.flight.requests.per.connection' has no effect above 1 within a partition. This tool has one \
+             batch of each partition in flight."
+        );
+    }
 
     let request_timeout =
         set.flag_or_key_duration("request.timeout.ms", None)?.unwrap_or(base.request_timeout);

@@ -90,3 +90,13 @@ fn each_key_without_its_effect_gets_one_warning() {
         assert_eq!(named, expected, "{tool}: {log}");
     }
 }
+
+#[test]
+fn producer_warns_that_it_has_no_second_batch_of_a_partition_in_flight() {
+    let mut command = Command::new(binary("kafka-tools"));
+    command.args(CLIENTS[0].1.split(' ')).args(["--bootstrap-server", "localhost"]);
+    command.args(["--producer-property", "max.in.flight.requests.per.connection=2"]);
+
+    let log = run(command, b"").stderr;
+    assert!(log.contains("'max.in.flight.requests.per.connection' has no effect above 1"), "{log}");
+}

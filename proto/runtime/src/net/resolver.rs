@@ -2,7 +2,7 @@
 //!
 //! A look-up ignores its caller's time limit, and continues after the caller has given up: with a dead name server the
 //! answer takes seconds. The last answer of a name counts while a newer one is slow or fails (Java:
-//! `MultipleAddresses.recreateSocketAddress`).
+//! `MultipleAddresses.recreateSocketAddress`). If the process can start no thread, the caller's own does a name's first look-up.
 #![allow(
     clippy::disallowed_methods,
     reason = "a driver: reads the clock, waits for the name service"
@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
@@ -64,7 +65,7 @@ pub async fn look_up_name(address: IpAddr) -> Option<String> {
             }
 
             let (sender, answer) = watch::channel(None);
-            let thread = std::thread::Builder::new().name("names".to_owned());
+            let thread = thread::Builder::new().name("names".to_owned());
             let ask = move || sender.send_replace(Some((confirmed_name(address), Instant::now())));
             thread.spawn(ask).ok()?;
             lookups.insert(address, answer);
@@ -77,6 +78,7 @@ pub async fn look_up_name(address: IpAddr) -> Option<String> {
 
 struct Resolver {
     look_up: LookUp,
+    new_thread: fn() -> thread::Builder,
     names: Mutex<BTreeMap<String, Name>>,
 }
 
@@ -92,7 +94,8 @@ impl Resolver {
     fn new(
         look_up: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static,
     ) -> Arc<Self> {
-        Arc::new(Self { look_up: Box::new(look_up), names: Mutex::default() })
+        let new_thread = || thread::Builder::new().name("names".to_owned());
+        Arc::new(Self { look_up: Box::new(look_up), new_thread, names: Mutex::default() })
     }
 
     async fn look_up(self: &Arc<Self>, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
@@ -157,25 +160,34 @@ impl Resolver {
         let looked_up = host.to_owned();
 
         // A thread of its own: the runtime's would keep others waiting, and its end.
-        let thread = std::thread::Builder::new().name("names".to_owned());
-        let started = thread.spawn(move || {
-            let found = match (this.look_up)(&looked_up) {
-                Ok(found) if found.is_empty() => {
-                    Err((io::ErrorKind::NotFound, "the name has no address".to_owned()))
-                }
-                Ok(found) => Ok(found.into()),
-                Err(error) => Err((error.kind(), error.to_string())),
-            };
-            this.store_result(&looked_up, &found);
-            sender.send_replace(Some(found));
+        let started = (self.new_thread)().spawn(move || {
+            sender.send_replace(Some(this.ask_name_service(&looked_up)));
         });
         match started {
             Ok(_) => name.pending = Some(answer.clone()),
             // The answer is closed, so the caller takes the last one.
             Err(_) if name.last.is_some() => {}
-            Err(error) => return Err(error),
+            // A name service that has failed must not hold up the caller's thread again.
+            Err(error) if name.is_failing => return Err(error),
+            Err(_) => {
+                drop(names);
+                return Ok((None, watch::channel(Some(self.ask_name_service(host))).1));
+            }
         }
         Ok((name.last.clone(), answer))
+    }
+
+    /// Waits for the name service, and stores its answer.
+    fn ask_name_service(&self, host: &str) -> Found {
+        let found = match (self.look_up)(host) {
+            Ok(found) if found.is_empty() => {
+                Err((io::ErrorKind::NotFound, "the name has no address".to_owned()))
+            }
+            Ok(found) => Ok(found.into()),
+            Err(error) => Err((error.kind(), error.to_string())),
+        };
+        self.store_result(host, &found);
+        found
     }
 
     fn store_result(&self, host: &str, found: &Found) {
@@ -260,6 +272,21 @@ mod tests {
         answers.send(Some("10.0.0.1")).unwrap();
         assert_eq!(resolver.look_up("zk1", 1).await.unwrap(), at("10.0.0.1:1"));
         assert!(count.load(Ordering::Acquire) <= 2, "one at a time");
+    }
+
+    #[tokio::test]
+    async fn caller_looks_a_new_name_up_once_if_no_thread_can_start() {
+        let (mut resolver, answers, count) = by_hand();
+        let too_large = || thread::Builder::new().stack_size(usize::MAX / 16 * 15);
+        Arc::get_mut(&mut resolver).unwrap().new_thread = too_large;
+
+        answers.send(Some("10.0.0.1")).unwrap();
+        answers.send(None).unwrap();
+        for _ in 0..2 {
+            assert_eq!(resolver.look_up("zk1", 1).await.unwrap(), at("10.0.0.1:1"));
+            assert!(resolver.look_up("unknown", 1).await.is_err());
+        }
+        assert_eq!(count.load(Ordering::Acquire), 2);
     }
 
     #[tokio::test]

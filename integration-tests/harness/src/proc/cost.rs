@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use nix::sched::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -65,6 +66,8 @@ impl CostMeter {
         let allocations = allocations.expect("a count of allocations");
         println!("{what}: {allocations} allocations");
         assert!(allocations <= budget.allocations, "{what}: above {budget:?}");
+
+        let _one_core = OneCore::confine(pids).expect("servers on one core");
         let mut batch = || (0..REQUESTS).for_each(|_| request());
         let calls = (0..BATCHES).filter_map(|_| count_system_calls(pids, &mut batch));
         let Some(calls) = calls.min().map(per_request) else {
@@ -90,6 +93,48 @@ impl CostMeter {
     /// Returns the allocations of all servers so far.
     pub fn allocations(&self) -> Result<u64> {
         Ok(u64::from_ne_bytes(std::fs::read(&self.counter)?[..].try_into()?))
+    }
+}
+
+/// Keeps the servers, this thread and its children on one core, until it is dropped.
+///
+/// `strace` stops a thread inside each call, even while that thread holds a lock. A thread on another core would then wait for the
+/// lock, and its calls to `futex` would count. Their number depends on the machine, and not on the request.
+struct OneCore {
+    threads: Vec<Pid>,
+    former_cores: CpuSet,
+}
+
+impl OneCore {
+    /// The servers have started with all cores, so they keep their usual number of threads.
+    fn confine(pids: &[u32]) -> Result<Self> {
+        let this_thread = Pid::from_raw(0);
+        let mut threads = vec![this_thread];
+        for pid in pids {
+            for task in std::fs::read_dir(format!("/proc/{pid}/task"))? {
+                let id = task?.file_name().to_string_lossy().parse()?;
+                threads.push(Pid::from_raw(id));
+            }
+        }
+
+        let mut core = CpuSet::new();
+        core.set(sched_getcpu()?)?;
+        let confined = Self { threads, former_cores: sched_getaffinity(this_thread)? };
+        confined.move_to(&core);
+        Ok(confined)
+    }
+
+    fn move_to(&self, cores: &CpuSet) {
+        for thread in &self.threads {
+            // A thread may have ended meanwhile.
+            let _ = sched_setaffinity(*thread, cores);
+        }
+    }
+}
+
+impl Drop for OneCore {
+    fn drop(&mut self) {
+        self.move_to(&self.former_cores);
     }
 }
 

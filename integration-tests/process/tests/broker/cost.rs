@@ -80,7 +80,7 @@ fn produce_and_fetch_stay_within_their_budgets() {
 #[test]
 fn replicated_produce_stays_within_its_budget() {
     let dir = tempfile::tempdir().unwrap();
-    let budget = Budget { allocations: 75.0, system_calls: 22.5 };
+    let budget = Budget { allocations: 75.0, system_calls: 21.5 };
     Counted::start(dir.path(), 3).check("produce to three", budget, |leader| {
         assert_eq!(append(leader), ErrorCode::NONE);
     });

@@ -269,6 +269,14 @@ fn missing_log_next_to_an_older_zookeeper_is_an_expected_failure() {
     assert_eq!(failure.property, "SurvivorsStay", "{failure}");
 }
 
+/// After a power cut of all brokers, the disk with the most records is not mounted. The other two are a majority, so they do not
+/// wait for it. The disk returns after one of them is elected, and before that one has begun to lead.
+#[test]
+fn disk_that_returns_just_after_an_election_is_an_expected_failure() {
+    let failure = World::new(Plan::random(1_799_172_333_352)).run().expect_err("a known limit");
+    assert_eq!(failure.property, "SurvivorsStay", "{failure}");
+}
+
 /// Every event of a run, as it is printed, in other processes.
 #[test]
 fn the_same_seed_is_the_same_run_to_the_byte() {

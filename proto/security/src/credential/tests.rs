@@ -37,8 +37,11 @@ fn run(policy: Policy, changes: &[(u64, Change)], seconds: u64) -> Counts {
 
     let mut machine = Machine::<(), &str>::new(policy);
     let mut counts = Counts::default();
-    let (mut secret, mut wanted, mut jump_s) = (0, 0, 0);
-    let (mut source, mut peer) = (SourceReturns, None);
+    let mut secret = 0;
+    let mut wanted = 0;
+    let mut jump_s = 0;
+    let mut source = SourceReturns;
+    let mut peer = None;
     let mut pending = None;
 
     for second in 0..seconds {
@@ -145,7 +148,8 @@ fn login_without_a_credential_gets_the_reason() {
     answer(&mut machine, 0, Err(Failure::Refused("first")));
     assert_eq!(missing(&machine, 0), Some(("first", false)));
 
-    let (lifetime, refresh_after) = (Duration::from_secs(10), Duration::from_secs(8));
+    let lifetime = Duration::from_secs(10);
+    let refresh_after = Duration::from_secs(8);
     let effect = answer(&mut machine, 1, Ok(Issued { value: (), lifetime, refresh_after }));
     assert!(matches!(effect, Some(Effect::ReportRecovery)));
 

@@ -104,9 +104,12 @@ impl KerberosError {
 
     /// Returns the error for a ticket that the server with this principal has refused.
     pub(super) fn for_ticket(self, principal: Option<&str>) -> Self {
-        match principal.filter(|_| self.has_code(&[OTHER_SERVER_CODE])) {
-            Some(own) => Self::OtherServer { own: own.to_owned(), cause: self.into() },
-            None => Self::Ticket { cause: self.into() },
+        let is_for_other_server = self.has_code(&[OTHER_SERVER_CODE]);
+        match principal {
+            Some(own) if is_for_other_server => {
+                Self::OtherServer { own: own.to_owned(), cause: self.into() }
+            }
+            _ => Self::Ticket { cause: self.into() },
         }
     }
 

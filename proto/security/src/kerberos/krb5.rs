@@ -100,7 +100,8 @@ impl Library {
     ) -> Result<(), KerberosError> {
         let Self { api, context } = *self;
         let name = c_string(&format!("FILE:{path}"))?;
-        let (mut keytab, mut cursor) = (null_mut(), null_mut());
+        let mut keytab = null_mut();
+        let mut cursor = null_mut();
 
         // SAFETY: each result is used only after its call has succeeded, and is released once. Zeros are a valid entry.
         unsafe {

@@ -89,7 +89,8 @@ impl Worker {
 
             let is_idle = partition.is_idle(&read.item, &result);
             let found = Found::new(&read.item, result, is_idle);
-            let burst = self.written_burst.as_ref().filter(|_| read.item.follower.is_some());
+            let is_follower = read.item.follower.is_some();
+            let burst = if is_follower { self.written_burst.as_ref() } else { None };
             if read.deliver(found, burst, &mut self.ready_fetches) {
                 partition.reads.push(read);
             }

@@ -1,7 +1,8 @@
 //! Decides whether a further request may join those that are in flight to a leader. It is pure: the caller brings the times.
 //!
 //! On a distant link, requests have to overlap to fill it. On a narrow one they would only fill its queue, until they time out
-//! and are stored twice. So a request waits behind no more bytes than the link has already carried quickly.
+//! and are stored twice. So the producer measures how many bytes the link carries with quick answers. It sends a further request
+//! only while the bytes in flight are within that amount.
 
 use std::time::Duration;
 

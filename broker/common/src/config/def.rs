@@ -88,7 +88,6 @@ pub enum Status {
     Replication,
     NewGroups,
     FormatFixed,
-    Agreed,
     FastLz4,
     Windows,
 }
@@ -124,10 +123,6 @@ impl Status {
             Self::Windows => {
                 "gives new files their full size at once, which helps on Windows and does nothing \
                  for the file systems of Linux"
-            }
-            Self::Agreed => {
-                "is not needed: brokers find out what both speak, and 2.7 can read what this one \
-                 writes to ZooKeeper"
             }
         })
     }

@@ -116,7 +116,6 @@ mod tests {
             | Status::FileWatch
             | Status::NewGroups
             | Status::FormatFixed
-            | Status::Agreed
             | Status::FastLz4
             | Status::Windows => true,
             // Apache's broker reads these only if one of the stopping keys switches the feature on.

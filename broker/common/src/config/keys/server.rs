@@ -146,6 +146,6 @@ pub(super) const KEYS: &[Key] = &[
         "Java class that validates configuration changes."),
     key("alter.config.policy.kraft.compatibility.enable", Bool, Some("false"), Any, Low, ReadOnly, Since28, JavaClass,
         "Whether alter.config.policy.class.name sees subtracted and removed keys."),
-    key("inter.broker.protocol.version", Str, Some("3.9-IV0"), Version, Medium, ReadOnly, Both, Agreed,
-        "Version that brokers speak to each other."),
+    key("inter.broker.protocol.version", Str, Some("3.9-IV0"), Version, Medium, ReadOnly, Both, Effective,
+        "The latest version of Kafka in which this broker sends its fetches, transaction markers and changes of the ISR."),
 ];

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes about 80 minutes, and
-# writes docs/reference/performance.md with its chart and its CSV file, and the goals in integration-tests/benchmarks.md. It writes them
+# writes docs/reference/performance.md with its chart and its CSV file, and the goals in integration-tests/goals.md. It writes them
 # only as root, from a commit without changes, if all loads have ended and nothing else has run on the machine.
 #
 #   scripts/bench.sh [OPTION]...

@@ -114,7 +114,7 @@ manual() { # folder
       "$name") about='start a cluster of ZooKeeper and Kafka' ;;
       zookeeper) about='ZooKeeper server' ;;
       kafka) about='Kafka broker' ;;
-      *) about=$(sed -n '1s/^# //p' "$file") ;;
+      *) about=$(sed -n '/^# /{s///p;q}' "$file") ;;
     esac
     awk -v name="$page" -v about="$about" -v version="$version" -v pages="${pages[*]}" -f scripts/package/man.awk "$file" |
       gzip -9n > "$1/$page.8.gz"

@@ -1,5 +1,7 @@
 //! One broker: produce, fetch, transactions, compaction. The loads share their brokers, so that a JVM
 //! compiles what they have in common once.
+//!
+//! The load "fetch 1 MB": each fetch reads the same megabyte from the page cache. No program computes a checksum.
 
 pub(crate) mod cleaning;
 pub(crate) mod transactions;

@@ -22,8 +22,8 @@ use crate::{chart, scale, sensors, speed};
 pub const CSV: &str = "docs/reference/performance.csv";
 const CHART: &str = "docs/reference/performance.svg";
 const MANUAL: &str = "docs/reference/performance.md";
-const METHOD: &str = "integration-tests/benchmarks.md";
-pub const FILES: [&str; 4] = [CSV, CHART, MANUAL, METHOD];
+const GOALS: &str = "integration-tests/goals.md";
+pub const FILES: [&str; 4] = [CSV, CHART, MANUAL, GOALS];
 
 const GOALS_HEADER: &str =
     "| load | metric | as a multiple of | goal | ours | |\n| --- | --- | --- | --- | --- | --- |\n";
@@ -38,13 +38,13 @@ pub fn render(root: &Path, report: &Report) -> Result<[(&'static str, String); 4
         ("scale", scale::tables::published_costs(report)),
         ("temporary", table_next_to_kraft(report, temporary)),
     ];
-    let method = [("goals", goals(report, summary::has_load))];
+    let goals = [("goals", goals(report, summary::has_load))];
 
     Ok([
         (CSV, report.to_csv()),
         (CHART, chart::draw(report)),
         (MANUAL, with_sections(root, MANUAL, &manual)?),
-        (METHOD, with_sections(root, METHOD, &method)?),
+        (GOALS, with_sections(root, GOALS, &goals)?),
     ])
 }
 
@@ -155,7 +155,7 @@ fn goal_line(
 }
 
 /// Returns a page with new contents for the named sections.
-pub fn with_sections(root: &Path, path: &str, sections: &[(&str, String)]) -> Result<String> {
+fn with_sections(root: &Path, path: &str, sections: &[(&str, String)]) -> Result<String> {
     let mut text =
         fs::read_to_string(root.join(path)).with_context(|| format!("cannot read {path}"))?;
     for (name, content) in sections {

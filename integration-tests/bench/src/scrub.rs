@@ -1,5 +1,11 @@
 //! The cost of the broker's scrub: the CPU time and the memory of a pass, the latency of produces during one, and the bytes that
 //! its report writes. Only our broker takes part.
+//!
+//! The load "scrub": one broker gets 96 MB in batches of 16 KB, and then ten times as much. After each step it restarts and runs
+//! one pass, for its peak memory. The CPU time of a pass is compared with that of direct reads of 1 MiB and their CRC-32C. Then the
+//! broker takes turns without and with a pass at the default speed, under 1,000 produces a second. For the writes, another broker
+//! has ext4 on a loop device, which needs root. The sectors for the end of one pass count four times, because a pass that lasts a
+//! whole day stores its report that often.
 
 #![allow(clippy::disallowed_methods, reason = "reads segments, and runs a tool")]
 

@@ -1,4 +1,9 @@
 //! Loads that leave the brokers time to spare, as most clusters have: few requests share a system call or a switch of threads.
+//!
+//! The load "5000 records/s to three": every 5 ms, a cluster of three brokers gets one request with 25 records and `acks=all`. The
+//! internal topics exist, with 100 partitions.
+//!
+//! The load "lone produce to three": the same cluster gets one record at a time, with `acks=all`.
 
 use std::path::Path;
 use std::time::Duration;

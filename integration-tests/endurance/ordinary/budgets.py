@@ -16,7 +16,7 @@ CONNECT_S = 3
 # These keep Apache's defaults: controlled.shutdown.retry.backoff.ms and offsets.commit.timeout.ms.
 SHUTDOWN_RETRY_S = 5
 COMMIT_S = 5
-# Apache's ensemble elects within 2.9 s: see docs/reference/failover.md.
+# Apache's ensemble elects within 2.9 s: see docs/reference/guarantees.md.
 ELECTION_S = 3
 # A full disk must have had room for this time: see docs/reference/recovery.md. Apache's broker needs a restart instead.
 ROOM_S = 10

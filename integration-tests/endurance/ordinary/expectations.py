@@ -132,7 +132,7 @@ def expect_all_day(plan: Plan) -> Expectation:
 
     may = HOST | Warnings(findings={name for name, holds in possible.items() if holds})
     may |= Warnings(["log.dir.limit cannot free enough"]).only_if(plan.has_full_disks and DISK_LIMIT in plan.settings)
-    # Both limits of open files are near or below the reserve of docs/reference/limits.md.
+    # Both limits of open files are near or below the reserve of docs/reference/requirements.md.
     may |= Warnings(findings={"files"})
     # The brief clients of a plan end while they still open further connections.
     may |= Warnings(["closed: (it ended its handshake|it hung up during its handshake|its connection broke)"]).only_if(plan.has_tls)

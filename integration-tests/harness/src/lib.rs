@@ -9,6 +9,7 @@ pub mod kdc;
 pub mod load;
 pub mod machine;
 pub mod netns;
+pub mod pages;
 pub mod peers;
 pub mod proc;
 pub mod progress;

@@ -103,7 +103,7 @@ impl Status {
             Self::Node => "counts only in a file with process.roles",
             Self::TieredStorage => "belongs to tiered storage, which this broker does not have",
             Self::TicketRenewal => {
-                "is not needed: a login gets a new ticket from the keytab when it needs one"
+                "is not needed: the broker gets a new ticket from the keytab before the old one expires"
             }
             Self::FileWatch => {
                 "guards changes of certificates by requests; this broker reads changed files itself"

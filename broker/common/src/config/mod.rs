@@ -35,7 +35,7 @@ pub mod slips;
 pub mod stored;
 mod tls;
 mod topic;
-mod unserved;
+pub mod unserved;
 pub mod zookeeper_properties;
 
 pub use authorizer::AccessRules;

@@ -20,7 +20,7 @@ const PROVIDERS: &str = "config.providers";
 const OLD_SECRET: &str = "password.encoder.old.secret";
 
 /// Keys that say which listeners a broker has. They apply only in the znode of one broker.
-pub(super) const LISTENER_KEYS: [&str; 3] =
+pub const LISTENER_KEYS: [&str; 3] =
     ["listeners", "advertised.listeners", "listener.security.protocol.map"];
 
 /// Reason for which a password cannot be stored. `name` is its key.

@@ -38,6 +38,21 @@ const BROKER_CLASSES: [(&str, &[&str]); 4] = [
 /// that store would report its local start, and the other replicas would then delete the remote records.
 const TOPIC_SWITCHES: [&str; 2] = ["remote.storage.enable", "confluent.tier.enable"];
 
+/// Keys that stop the start of a broker with a TLS listener, or a topic's partitions. The test below keeps this list true.
+pub const STOPPING_KEYS: &[&str] = &[
+    "alter.config.policy.class.name",
+    "client.quota.callback.class",
+    "create.topic.policy.class.name",
+    "principal.builder.class",
+    "remote.log.storage.system.enable",
+    "remote.storage.enable",
+    "security.providers",
+    "ssl.engine.factory.class",
+    "ssl.provider",
+    "ssl.trustmanager.algorithm",
+    "zookeeper.metadata.migration.enable",
+];
+
 /// Refuses the keys of a broker that it must not ignore.
 pub(super) fn check_broker(settings: &Settings) -> Result<(), ConfigError> {
     let text = |key: &str| settings.text(key).map_or("", |(text, _)| trim(text));
@@ -69,21 +84,6 @@ mod tests {
     use super::super::def::{Key, Kind, Status};
     use super::super::{KafkaConfig, keys, tls};
     use super::*;
-
-    /// Keys that stop the start of a broker with a TLS listener, or a topic's partitions.
-    const STOPPING: &[&str] = &[
-        "alter.config.policy.class.name",
-        "client.quota.callback.class",
-        "create.topic.policy.class.name",
-        "principal.builder.class",
-        "remote.log.storage.system.enable",
-        "remote.storage.enable",
-        "security.providers",
-        "ssl.engine.factory.class",
-        "ssl.provider",
-        "ssl.trustmanager.algorithm",
-        "zookeeper.metadata.migration.enable",
-    ];
 
     /// Keys that are safe to ignore, although others of their status are not.
     const HARMLESS: &[&str] = &[
@@ -119,7 +119,9 @@ mod tests {
             | Status::FastLz4
             | Status::Windows => true,
             // Apache's broker reads these only if one of the stopping keys switches the feature on.
-            Status::Node | Status::KRaft | Status::TieredStorage => !STOPPING.contains(&key.name),
+            Status::Node | Status::KRaft | Status::TieredStorage => {
+                !STOPPING_KEYS.contains(&key.name)
+            }
             Status::JavaClass | Status::Replication => HARMLESS.contains(&key.name),
         }
     }
@@ -157,7 +159,7 @@ mod tests {
         let of_groups = keys::group_keys().map(|key| (key, false));
 
         for (key, stops) in of_brokers.chain(of_topics).chain(of_groups) {
-            assert_eq!(stops, STOPPING.contains(&key.name), "{}", key.name);
+            assert_eq!(stops, STOPPING_KEYS.contains(&key.name), "{}", key.name);
 
             let is_implemented = key.status.no_effect_reason().is_none();
             let decisions = [is_implemented, is_safe_to_ignore(key), stops];

@@ -1,5 +1,8 @@
 //! The members of a large consumer group. They behave as Java's do: each sends a heartbeat after the interval that the broker
 //! names, and confirms a new assignment at once.
+//!
+//! The load "a member joins 100 others": the members' heartbeats are spread over the default interval of 5 s. The members confirm a
+//! revocation at once.
 
 #![allow(clippy::disallowed_methods, reason = "a load generator reads the clock")]
 

@@ -1,5 +1,8 @@
 //! Four members of a share group on one partition. Each has a thread and a connection, and accepts its records with its next
 //! fetch, as Java's consumer does by default.
+//!
+//! The load "queue with four consumers": one partition has 256,000 records in batches of 16. Each fetch asks for 500 records, and
+//! accepts the records of the previous fetch.
 
 #![allow(
     clippy::disallowed_methods,

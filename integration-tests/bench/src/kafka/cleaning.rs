@@ -1,4 +1,7 @@
 //! Compaction: what a GB costs.
+//!
+//! The load "compaction": the benchmark writes 266 MB to a new topic, with each key four times on average. Then it sets
+//! `cleanup.policy=compact`.
 
 #![allow(clippy::disallowed_methods, reason = "reads the clock and looks at segments")]
 

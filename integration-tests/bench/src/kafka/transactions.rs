@@ -1,4 +1,7 @@
 //! Transactions, one after the other, with the requests that a transactional producer of Java's sends.
+//!
+//! The load "transactions": one producer commits one batch at a time. It asks for the next transaction after 0.1 ms, while the Java
+//! producer waits 20 ms.
 
 #![allow(clippy::disallowed_methods, reason = "a load generator reads the clock")]
 

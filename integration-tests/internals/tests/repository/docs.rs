@@ -6,9 +6,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use harness::pages::GENERATED_MARK;
 use proto::kafka::ApiKey;
 
-const PROMISES: &str = "docs/reference/promises.md";
+use crate::tidy::{all_sources, files};
+
+const PROMISES: &str = "docs/reference/guarantees.md";
+const ADVISORIES: &str = "docs/design/advisories.md";
 const EVIDENCE: &str = "docs/design/evidence.md";
 
 /// First folders of paths that are given from the root.
@@ -151,6 +155,11 @@ fn pages() -> Vec<Page> {
     found
 }
 
+/// The pages that people write. The names on a generated page come from the code, so they need no check.
+fn written_pages() -> impl Iterator<Item = Page> {
+    pages().into_iter().filter(|page| !page.text.starts_with(GENERATED_MARK))
+}
+
 impl Page {
     fn folder(&self) -> &str {
         self.path.rsplit_once('/').map_or("", |(folder, _)| folder)
@@ -242,6 +251,34 @@ fn links_lead_somewhere() {
     none(complaints);
 }
 
+/// Messages name a page by its path, and a section as in `see "Missing logs" in docs/reference/recovery.md`.
+#[test]
+fn pages_and_sections_that_the_code_names_exist() {
+    let mut complaints = Vec::new();
+    for (source, text) in all_sources().chain(files("scripts", &["sh", ""])) {
+        for (at, _) in text.match_indices("docs/") {
+            let is_of_path = |letter: char| letter.is_ascii_lowercase() || "/-.".contains(letter);
+            let path = text[at..].split(|letter| !is_of_path(letter)).next().unwrap_or_default();
+            let path = path.trim_end_matches('.');
+            if !path.ends_with(".md") {
+                continue;
+            }
+
+            let Ok(page) = fs::read_to_string(root().join(path)) else {
+                complaints.push(format!("{source}: there is no {path}"));
+                continue;
+            };
+            let quoted = text[..at].strip_suffix("\\\" in ").and_then(|rest| rest.rsplit_once('"'));
+            if let Some((_, heading)) = quoted {
+                if !page.contains(&format!("# {heading}\n")) {
+                    complaints.push(format!("{source}: {path} has no section {heading}"));
+                }
+            }
+        }
+    }
+    none(complaints);
+}
+
 /// A path is relative to the root, to the page's folder or to the sources next to the page.
 #[test]
 fn files_that_pages_name_exist() {
@@ -252,7 +289,7 @@ fn files_that_pages_name_exist() {
         span.chars().all(plain) && !span.starts_with(['.', '/']) && (ours || ends)
     };
     let mut complaints = Vec::new();
-    for page in pages() {
+    for page in written_pages() {
         let words = page.code().flat_map(str::split_whitespace);
         let words = words.filter(|word| FOLDERS.iter().any(|folder| word.starts_with(folder)));
         let named = words.map(str::to_owned).chain(page.spans());
@@ -302,7 +339,7 @@ fn keys_that_pages_name_exist() {
             || zk_service::config::keys::all().any(|key| key.name.trim_end_matches('*') == any)
     };
     let mut complaints = Vec::new();
-    for page in pages() {
+    for page in written_pages() {
         let named = page.spans();
         // a line of a file that is shown, not a command
         let lines = page.code().map(str::trim).filter(|line| !line.contains(' '));
@@ -323,7 +360,8 @@ fn keys_that_pages_name_exist() {
 
 #[test]
 fn scripts_and_their_variables_are_explained() {
-    let page = read("docs/reference/tools.md") + &read("scripts/README.md");
+    let page = ["docs/reference/tools.md", "docs/reference/tool-list.md", "scripts/README.md"];
+    let page = page.map(read).concat();
     let variables = format!("{page}{}", read("integration-tests/README.md"));
     let mut complaints = Vec::new();
     for entry in fs::read_dir(root().join("scripts")).expect("a readable folder") {
@@ -360,7 +398,7 @@ const REFUSING: [&str; 2] = ["kraft::", "sasl::"];
 #[test]
 fn requests_that_are_refused_are_listed() {
     let table = read("broker/service/src/handlers/mod.rs");
-    let page = read("docs/reference/limits.md");
+    let page = read("docs/reference/differences.md");
     let refused = page.split("\n## ").find(|part| part.starts_with("What is refused\n"));
     let refused = spans(refused.expect("a chapter on what is refused"));
     none(
@@ -374,11 +412,11 @@ fn requests_that_are_refused_are_listed() {
                 };
                 let is_served = !REFUSING.iter().any(|refusing| handler.starts_with(refusing));
                 match (is_served, refused.iter().any(|span| span == name)) {
-                    (true, true) => {
-                        Some(format!("docs/reference/limits.md refuses {name}, which is served"))
-                    }
+                    (true, true) => Some(format!(
+                        "docs/reference/differences.md refuses {name}, which is served"
+                    )),
                     (false, false) => Some(format!(
-                        "docs/reference/limits.md does not list {name}, which is refused"
+                        "docs/reference/differences.md does not list {name}, which is refused"
                     )),
                     _ => None,
                 }
@@ -403,7 +441,7 @@ fn rust_sources(folder: &Path) -> String {
 fn advisories_name_tests_that_exist() {
     let crates = ["proto", "zk-server", "broker", "scripts/deploy/planner", "integration-tests"];
     let sources = crates.map(|name| rust_sources(&root().join(name))).concat();
-    let page = read("SECURITY.md");
+    let page = read(ADVISORIES);
     let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("| CVE-")).collect();
     assert!(!rows.is_empty());
     let mut complaints = Vec::new();
@@ -414,7 +452,7 @@ fn advisories_name_tests_that_exist() {
         }
         for name in cell.split(", ").map(|name| name.trim_matches('`')) {
             if !sources.contains(&format!("fn {name}()")) {
-                complaints.push(format!("SECURITY.md: no test {name}"));
+                complaints.push(format!("{ADVISORIES}: no test {name}"));
             }
         }
     }
@@ -510,7 +548,7 @@ fn readme_quotes_the_current_measurements() {
     let results = read("docs/reference/performance.md");
     for row in [
         "| 50 sensors: memory",
-        "| start with 5 GB after a power cut: time",
+        "| six servers on simulated Pis: first write after a power cut",
         "| 50 sensors: writes",
     ] {
         let line = results.lines().find(|line| line.starts_with(row)).expect(row);

@@ -24,6 +24,7 @@ mod exporter;
 mod firewall;
 mod former_session;
 mod full_disk;
+mod generated;
 mod handover;
 mod kafka_4;
 mod kerberos;

@@ -79,7 +79,7 @@ fn is_expected(name: &str) -> bool {
     name.starts_with("kafka_") && !without
 }
 
-fn get(addr: SocketAddr, path: &str) -> String {
+pub(crate) fn get(addr: SocketAddr, path: &str) -> String {
     let Ok(mut socket) = TcpStream::connect(addr) else {
         return String::new();
     };
@@ -91,7 +91,7 @@ fn get(addr: SocketAddr, path: &str) -> String {
 }
 
 /// Sample names, each with the sets of labels that it has.
-fn names(text: &str) -> BTreeMap<String, BTreeSet<Vec<String>>> {
+pub(crate) fn names(text: &str) -> BTreeMap<String, BTreeSet<Vec<String>>> {
     let mut names: BTreeMap<String, BTreeSet<Vec<String>>> = BTreeMap::new();
     for line in text.lines().filter(|line| !line.starts_with('#')) {
         let end = line.find(['{', ' ']).unwrap_or(line.len());

@@ -1,10 +1,8 @@
-//! Reads the manual's table of the answers that differ from Apache's.
-
-use harness::proc::repo_root;
+//! Reads the table of the answers that differ from Apache's, to which the manual links.
 
 use crate::servers::Mode;
 
-const PAGE: &str = "docs/reference/nodes.md";
+const TABLE: &str = include_str!("differences.txt");
 const HEADER: &str = "| Kafka | request and subject | Apache's answer | our answer | reason |";
 
 /// A subject, with Apache's value and ours.
@@ -15,8 +13,7 @@ pub(crate) struct Manual(Vec<[Vec<String>; 3]>);
 
 impl Manual {
     pub(crate) fn read(mode: Mode) -> Self {
-        let page = std::fs::read_to_string(repo_root().join(PAGE)).unwrap();
-        let (_, table) = page.split_once(HEADER).expect("the manual has the table");
+        let (_, table) = TABLE.split_once(HEADER).expect("the file has the table");
 
         let mut rows = Vec::new();
         for line in table.lines().skip(2).take_while(|line| line.starts_with('|')) {

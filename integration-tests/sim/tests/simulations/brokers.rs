@@ -229,7 +229,7 @@ fn seeds_that_have_failed_once_pass() {
     }
 }
 
-/// Runs a seed that meets one of the limits of repairs in docs/reference/promises.md. If it passes, either that limit is gone,
+/// Runs a seed that meets one of the limits of repairs in docs/design/limits.md. If it passes, either that limit is gone,
 /// or the seed no longer has this damage.
 fn expect_other_records(seed: u64, partition: &str) {
     let plan = Plan { forges_epochs: true, ..Plan::without_accidents(seed) };

@@ -7,7 +7,7 @@ mod ensemble;
 mod error;
 mod flags;
 mod https;
-mod key;
+pub mod key;
 pub mod keys;
 mod load;
 mod path_stats;

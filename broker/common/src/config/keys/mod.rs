@@ -81,7 +81,12 @@ pub fn broker_key(name: &str) -> Option<&'static Key> {
 
 /// Returns the reason why a key of Kafka 4 is not among [`broker_keys`].
 pub fn unbuilt_reason(name: &str) -> Option<&'static str> {
-    unbuilt::KEYS.iter().find(|(_, names)| names.contains(&name)).map(|(reason, _)| *reason)
+    unbuilt_keys().find(|(unbuilt, _)| *unbuilt == name).map(|(_, reason)| reason)
+}
+
+/// Returns each key of Kafka 4 that is not among [`broker_keys`], with the reason.
+pub fn unbuilt_keys() -> impl Iterator<Item = (&'static str, &'static str)> {
+    unbuilt::KEYS.iter().flat_map(|(reason, names)| names.iter().map(|name| (*name, *reason)))
 }
 
 /// The topic key of this name.

@@ -45,7 +45,7 @@ pub(super) const KEYS: &[Key] = &[
     key("zookeeper.ssl.keystore.type", Str, None, Any, Medium, ReadOnly, Both, Protection,
         "Its type."),
     key("zookeeper.ssl.ocsp.enable", Bool, Some("false"), Any, Low, ReadOnly, Both, Effective,
-        "Whether OCSP is used for ZooKeeper."),
+        "The broker has no OCSP, so it does not start with the value true."),
     key("zookeeper.ssl.protocol", Str, Some("TLSv1.2"), Any, Low, ReadOnly, Both, Protection,
         "TLSv1.3 leaves out TLSv1.2 towards ZooKeeper, if zookeeper.ssl.enabled.protocols is unset."),
     key("zookeeper.ssl.truststore.location", Str, None, Any, Medium, ReadOnly, Both, Effective,

@@ -68,7 +68,7 @@ fn zk_cli() -> Command {
     ])
 }
 
-fn of_zookeeper() -> Vec<(&'static str, Command)> {
+pub(crate) fn of_zookeeper() -> Vec<(&'static str, Command)> {
     let initialize = script(
         "zkServer-initialize.sh",
         "Creates the empty data folders that zoo.cfg names, and the file myid.",
@@ -110,7 +110,7 @@ fn of_zookeeper() -> Vec<(&'static str, Command)> {
     ]
 }
 
-fn of_kafka() -> Vec<(&'static str, Command)> {
+pub(crate) fn of_kafka() -> Vec<(&'static str, Command)> {
     let start = broker::start::arguments::command("kafka-server-start.sh");
     let start_zookeeper =
         script("zookeeper-server-start.sh", "Starts ZooKeeper from Kafka's installation.").args([

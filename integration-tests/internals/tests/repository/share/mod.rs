@@ -4,7 +4,7 @@
 //! `TEST_WRITE_SHARE=1` writes them again.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test: reads the repository")]
 
-mod commands;
+pub(crate) mod commands;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

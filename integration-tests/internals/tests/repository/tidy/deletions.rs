@@ -1,11 +1,10 @@
-//! Keeps `docs/design/deletions.md` true: it lists every place that removes, truncates or overwrites users' data.
+//! Checks that each place that removes, truncates or overwrites users' data states its premise and has a test.
 
-use std::collections::BTreeSet;
-use std::fs;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{all_sources, files, none, root};
+use super::{all_sources, files, none};
 
-const PAGE: &str = "docs/design/deletions.md";
+const LIST: &str = "deletions.txt";
 
 /// Calls that remove, truncate or replace a file, and the calls of the logs that lead to them.
 const RUST_CALLS: [&str; 21] = [
@@ -133,27 +132,81 @@ fn find_removal<'a>(path: &str, text: &'a str) -> Option<&'a str> {
     }
 }
 
-/// Returns the files and the tests of each row: the code spans of its first and its last cell.
-fn rows() -> Vec<(Vec<String>, Vec<String>)> {
-    let spans = |cell: &str| cell.split('`').skip(1).step_by(2).map(str::to_owned).collect();
-    let page = fs::read_to_string(root().join(PAGE)).expect("the page");
-    let rows = page.lines().filter(|line| line.starts_with("| `"));
-    rows.map(|row| {
-        let cells: Vec<&str> = row.trim_matches('|').split(" | ").collect();
-        assert_eq!(cells.len(), 4, "{PAGE}: {row}");
-        (spans(cells[0]), spans(cells[3]))
-    })
-    .collect()
+/// The entry of one file in the list.
+#[derive(Default)]
+struct Place {
+    removes: Vec<&'static str>,
+    tests: Vec<&'static str>,
+}
+
+fn places() -> BTreeMap<&'static str, Place> {
+    let mut places = BTreeMap::new();
+    for entry in include_str!("deletions.txt").split("\n\n").skip(1) {
+        let (path, lines) = entry.split_once('\n').expect("a path and its lines");
+        let mut place = Place::default();
+        for line in lines.lines() {
+            match line.trim().split_once(' ') {
+                Some(("removes", data)) => place.removes.push(data),
+                Some(("test", name)) => place.tests.push(name),
+                _ => panic!("{LIST}: {line}"),
+            }
+        }
+        places.insert(path, place);
+    }
+    places
+}
+
+/// Returns the text of each comment from its word `Premise:` to the end of its paragraph.
+fn premises(text: &str) -> Vec<String> {
+    let mut premises: Vec<String> = Vec::new();
+    let mut is_open = false;
+    for line in text.lines().map(str::trim) {
+        let comment = if is_comment(line) { line.trim_start_matches(['/', '!', '#']) } else { "" };
+        if let Some((_, premise)) = comment.split_once(" Premise:") {
+            premises.push(premise.to_owned());
+            is_open = true;
+        } else if comment.is_empty() {
+            is_open = false;
+        } else if is_open {
+            premises.last_mut().expect("an open premise").push_str(comment);
+        }
+    }
+    premises
+}
+
+/// Returns the page for reviewers, with the premises as the code states them.
+pub(crate) fn page() -> String {
+    let mut page = "# What removes data
+
+This page is for reviewers of the code. If you are missing data, read [Recover from an accident](../reference/recovery.md) instead.
+
+Each place that removes, truncates or overwrites users' data has a *premise*: a fact that makes the removal safe. The code states it in
+a comment that begins with `Premise:`, and checks it first. Each test makes the removal unsafe on purpose, and checks that the data stays.
+
+A new place needs that comment, the check, a test, and an entry in `integration-tests/internals/tests/repository/tidy/deletions.txt`.
+Code that changes only its own temporary or derived files belongs in the list of exceptions in the Rust file next to it.
+"
+    .to_owned();
+
+    let files: BTreeMap<String, String> = shipped_files().into_iter().collect();
+    for (path, place) in places() {
+        page += &format!("\n## {path}\n\nThis file removes {}.\n\n", place.removes.join("; "));
+        for premise in premises(&files[path]) {
+            page += &format!("- Premise:{premise}\n");
+        }
+        page += &format!("- Tests: `{}`\n", place.tests.join("`, `"));
+    }
+    page
 }
 
 #[test]
 fn files_with_a_premise_are_those_of_the_list() {
-    let listed: BTreeSet<String> = rows().into_iter().flat_map(|(files, _)| files).collect();
+    let listed: BTreeSet<String> = places().into_keys().map(str::to_owned).collect();
     let stated = shipped_files().into_iter().filter(|(_, text)| has_premise(text));
     let stated: BTreeSet<String> = stated.map(|(path, _)| path).collect();
-    let unlisted = stated.difference(&listed).map(|path| format!("{PAGE} has no row for {path}"));
+    let unlisted = stated.difference(&listed).map(|path| format!("{LIST} has no entry for {path}"));
     let outdated = listed.difference(&stated);
-    let outdated = outdated.map(|path| format!("{PAGE}: {path} is not a file with a premise"));
+    let outdated = outdated.map(|path| format!("{LIST}: {path} is not a file with a premise"));
     none(unlisted.chain(outdated).collect());
 }
 
@@ -161,12 +214,12 @@ fn files_with_a_premise_are_those_of_the_list() {
 fn deletions_name_tests_that_exist() {
     let sources: String = all_sources().map(|(_, text)| text).collect();
     let mut complaints = Vec::new();
-    for (files, tests) in rows() {
+    for (path, Place { tests, .. }) in places() {
         if tests.is_empty() {
-            complaints.push(format!("{PAGE}: a row of {files:?} has no test"));
+            complaints.push(format!("{LIST}: {path} has no test"));
         }
         let missing = tests.iter().filter(|test| !sources.contains(&format!("fn {test}(")));
-        complaints.extend(missing.map(|test| format!("{PAGE}: there is no test {test}")));
+        complaints.extend(missing.map(|test| format!("{LIST}: there is no test {test}")));
     }
     none(complaints);
 }

@@ -2,7 +2,7 @@
 //! know what, a reason for each dependency. Reads files only.
 #![allow(clippy::disallowed_methods, reason = "reads the repository")]
 
-mod deletions;
+pub(crate) mod deletions;
 mod language;
 mod layers;
 
@@ -19,7 +19,7 @@ fn root() -> PathBuf {
 }
 
 /// Path from the root, and text, of the files below `folder` that `wanted` names by extension.
-fn files(folder: &str, wanted: &[&str]) -> Vec<(String, String)> {
+pub(crate) fn files(folder: &str, wanted: &[&str]) -> Vec<(String, String)> {
     let root = root();
     let mut found = Vec::new();
     let mut folders = vec![root.join(folder)];
@@ -87,7 +87,7 @@ fn sources(folder: &str) -> Vec<(String, String)> {
     files(folder, &["rs"])
 }
 
-fn all_sources() -> impl Iterator<Item = (String, String)> {
+pub(crate) fn all_sources() -> impl Iterator<Item = (String, String)> {
     MEMBERS.iter().flat_map(|member| sources(member))
 }
 

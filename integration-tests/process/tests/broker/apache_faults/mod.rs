@@ -1,4 +1,4 @@
-//! The rows of `docs/reference/apache-faults.md`. Each story returns what a user sees, on our brokers or on Apache's 3.9.
+//! The corrected faults of `docs/reference/differences.md`. Each story returns what a user sees, on our brokers or on Apache's 3.9.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 mod client;

@@ -215,7 +215,7 @@ fn commands_of_the_manual_convert_a_node_onto_a_volume() {
         return skipped("no Docker Compose here (install its plug-in, or micromamba)");
     }
 
-    let page = fs::read_to_string(repo_root().join("docs/reference/tools.md")).unwrap();
+    let page = fs::read_to_string(repo_root().join("docs/reference/nodes.md")).unwrap();
     let find = |begin: &str| page.lines().map(str::trim).find(|it| it.starts_with(begin)).unwrap();
     let write_service = |volumes: &str, command: &str| {
         let service = "services:\n  kafka:\n    image: localhost/broker\n    hostname: box";

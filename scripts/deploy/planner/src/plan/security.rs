@@ -358,7 +358,7 @@ impl Layout<'_> {
             if let Some(file) =
                 settings.get(REVOCATIONS_KEY).filter(|file| *file != Kafka.tls_file("revoked.pem"))
             {
-                self.refuse(n, format!("{file} is your own list of revoked certificates. Follow docs/reference/certificates.md"));
+                self.refuse(n, format!("{file} is your own list of revoked certificates. Follow docs/reference/tls.md"));
             }
         }
     }

@@ -25,7 +25,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::prop("admin.commandURL", Text, "/commands", "3.5",
         "where the AdminServer's commands begin").tested_by("the_admin_server_follows_its_keys"),
     Key::prop("admin.status", Text, "local", "none",
-        "These clients can [open the status page](status-page.md#access): `local`, `all` or `off`.").tested_by("page_of_zk_server_guards_access_and_znodes"),
+        "These clients can [open the status page](diagnosis.md#access): `local`, `all` or `off`.").tested_by("page_of_zk_server_guards_access_and_znodes"),
     Key::prop("admin.httpVersion", Int, "11", "3.5.6", "HTTP version of the AdminServer's answers in Jetty's numbering")
         .with_note("the AdminServer answers in the version that the client speaks"),
     Key::prop("admin.portUnification", Bool, "false", "3.6",

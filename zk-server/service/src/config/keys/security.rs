@@ -3,7 +3,7 @@
 use crate::config::key::Key;
 use crate::config::key::Kind::{Bool, Long, Text};
 
-const RENEWAL: &str = "a login gets a new ticket from the keytab when it needs one";
+const RENEWAL: &str = "the server gets a new ticket from the keytab before the old one expires";
 const CLIENT: &str = "clients read it, a server does not";
 const NO_PROVIDER: &str = "this server has no such provider (digest, ip, ensemble, x509 and sasl are built in): clients that ask for its scheme are refused, all others are served";
 const BUILT_IN: &[&str] = &[

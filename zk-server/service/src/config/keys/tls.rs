@@ -57,9 +57,9 @@ pub(super) const KEYS: &[Key] = &[
     Key::prop("ssl.crl", Bool, "false", "3.5.5",
         "fetch the lists of revoked certificates from the URLs in the certificates").tested_by(REVOKED),
     Key::prop("ssl.crl.location", Text, "", "none",
-        "This file lists [the revoked certificates](certificates.md#revoked-certificates) of clients.").tested_by(REVOKED),
+        "This file lists [the revoked certificates](tls.md#revoked-certificates) of clients.").tested_by(REVOKED),
     Key::prop("ssl.allowWeakCertificates", Bool, "false", "none",
-        "The server accepts [weak certificates](certificates.md#weak-certificates).").tested_by("one_key_admits_weak_certificates"),
+        "The server accepts [weak certificates](tls.md#weak-certificates).").tested_by("one_key_admits_weak_certificates"),
     Key::prop("ssl.ocsp", Bool, "false", "3.5.5",
         "ask whether certificates are revoked").with_refusal(&["false"], Revocation::NO_OCSP),
     Key::prop("ssl.context.supplier.class", Text, "", "3.5.5", "a class that makes the TLS context")

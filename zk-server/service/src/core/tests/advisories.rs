@@ -1,4 +1,4 @@
-//! Faults that Apache's server has had, each from one of its advisories. SECURITY.md names them.
+//! Faults that Apache's server has had, each from one of its advisories. docs/design/advisories.md names them.
 
 use proto::zk::op::xid;
 

@@ -76,11 +76,12 @@ fn scrape_brokers(dir: &Path, zookeeper: &str) -> String {
     let create = create_on("replicated", [vec![0, 1]]);
     wait_until("a follower", || client.call(5, &create).unwrap().topics[0].error_code.is_none());
 
-    let latest = ["kafka_consumergroup_lag_sum{", "fetcherlagmetrics_consumerlag{"];
+    // A scrape leaves out a part that answers too late, so all scrapes count together.
+    let awaited = ["consumergroup_lag_sum{", "_consumerlag{", "channelmanager_queuesize{"];
     let mut scrapes = String::new();
-    wait_until("the metrics that need traffic", || {
-        scrapes = ports.iter().map(|port| get(port.addr(), "/metrics")).collect();
-        latest.iter().all(|name| scrapes.contains(name))
+    wait_until("the metrics of the group, the follower and the controller", || {
+        scrapes.extend(ports.iter().map(|port| get(port.addr(), "/metrics")));
+        awaited.iter().all(|name| scrapes.contains(name))
     });
     scrapes
 }
@@ -104,7 +105,9 @@ fn page_lists_all_metrics() {
         [format!("`{name}`"), family.kind, labels.join(", "), format!("{}.", family.help)]
     };
     let header = ["metric", "type", "labels", "meaning"];
-    let of_broker = table(header, families(&scrapes).into_iter().map(row));
+    // Not every kernel counts the bytes of a process.
+    let portable = families(&scrapes).into_iter().filter(|(name, _)| !name.contains("linux_disk"));
+    let of_broker = table(header, portable.map(row));
 
     let scrapes: String = ports.iter().map(|port| get(port.addr(), "/metrics")).collect();
     let families = families(&scrapes);

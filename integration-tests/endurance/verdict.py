@@ -1,5 +1,10 @@
 """Judges our ledger, alone and next to Apache's, and prints ledgers as a table.
 
+- No record may be lost, duplicated or out of order, and no aborted record may be read.
+- No lock may have two holders, and no producer may stall while its leader moves.
+- Fatal errors, lost sessions and seconds without service may exceed Apache's only by a margin.
+- Our cluster must recover within three minutes. No stop may take 30 s.
+
 The margin above Apache's number is 10 %, plus the noise times the square root of the number of rounds. It applies to
 each plan and to the sum of all plans, so a small excess in many plans fails too.
 """

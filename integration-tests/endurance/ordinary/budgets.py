@@ -1,4 +1,9 @@
-"""How long an event may hold up a record. Each budget is a sum of the timeouts that Apache's cluster and its clients would await."""
+"""How long an event may hold up a record. Each budget is a sum of the timeouts that Apache's cluster and its clients would await.
+
+A budget limits the wait for a record's acknowledgement, and for its group's commit. It does not count the time in which too few
+replicas run, or in which the host delays the test itself by more than 40 ms. Each plan prints that delay. After one of a second,
+the warnings of a paused machine are allowed.
+"""
 
 import dataclasses
 

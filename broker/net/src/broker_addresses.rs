@@ -1,5 +1,7 @@
 //! The addresses of the other brokers. Near the limit of open files, a listener refuses clients and still accepts connections
 //! from these addresses. Otherwise the controller and the fetchers would be refused on a listener that they share with clients.
+//!
+//! Only the IP address is compared, so a client on the machine of another broker counts as a broker.
 
 use std::collections::HashSet;
 use std::net::IpAddr;

@@ -13,7 +13,7 @@
 //! - The period is the session timeout, or `failover.lease.ms` if that is shorter.
 //! - A lease delays answers. For one period after its end, requests of coordinators wait before and after their work, and so does
 //!   a produce with `acks=1`. One with `acks=all` is appended at once, so its sequence gets no gap, and is acknowledged when it
-//!   is committed.
+//!   is committed. A consumer whose session is shorter than the period may time out meanwhile.
 //! - With the default lease, that period begins only when the connection to ZooKeeper is lost, because a renewal may wait behind
 //!   slow syncs. The group coordinator's clock stands still while heartbeats wait behind those.
 //! - A broker refuses producers and coordinates nothing after that period, or once ZooKeeper or another broker shows that it was

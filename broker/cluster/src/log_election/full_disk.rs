@@ -5,7 +5,8 @@
 //! the controller send them. Every controller since Kafka 1.0 does that.
 //!
 //! - A notification of an ISR change in the same multi makes the controller read the state. Java's controller sends no
-//!   LeaderAndIsr for that, so an event of log directories follows for each replica.
+//!   LeaderAndIsr for that, so an event of log directories follows for each replica. That controller then logs
+//!   `Handling log directory failure`, although no disk has failed.
 //! - Java's leader does not notice that a follower has no room. So a follower that has dropped records leaves by the same write.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -117,6 +117,8 @@ impl Window {
     }
 
     /// Returns the offset from which no record gets its first delivery.
+    ///
+    /// The limit counts from the start offset. So one unfinished record holds back all records that are this far after it.
     fn lock_limit(&self, settings: &ShareSettings) -> i64 {
         let locks = settings.max_record_locks.clamp(1, MAX_IN_FLIGHT_RECORDS);
         self.start.saturating_add(locks)

@@ -3,6 +3,7 @@
 //! three disks that fill together stop writes before any is full.
 //!
 //! The notice is a session 0 in that answer, which Java's leaders skip. They would log a packet of our own at each ping.
+//! Java's followers send no notice, so they always count as having free space.
 
 use super::machine::{Peer, Role};
 

@@ -34,6 +34,7 @@ use super::topics::{NameTable, TopicSets};
 use crate::group::effect::{GroupKind, StoredGroup, StoredMember};
 
 /// The session timeout in the record. Apache's broker drops the members this long after it has loaded them.
+/// Until then, it refuses classic consumers with INCONSISTENT_GROUP_PROTOCOL.
 const STORED_SESSION_TIMEOUT_MS: i32 = 1000;
 const STATE_VERSION: i16 = 1;
 /// Each member has the names of all its topics while these copies take no more than this in the whole group.

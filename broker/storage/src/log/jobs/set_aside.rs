@@ -4,6 +4,8 @@
 //! copies. Whole segments then move into it by a rename. So after a crash each record is in the log, in the cut, or in both.
 //!
 //! - Every cut is kept, because a follower's high watermark is late.
+//! - The cut of a compacted log may have only superseded values. That happens if the leader has copied its log after compaction
+//!   removed a whole epoch, and the follower's log still ends in that epoch.
 //! - Rejected: hard links. Some file systems have none, and after a crash the log would write into the kept file.
 
 use std::io;

@@ -256,6 +256,8 @@ pub(in crate::shard) fn is_of_other_topic(log: &Path, copy: &Path) -> io::Result
 
 /// Whether the log in `log` makes `copy` needless: it has the last batch of `copy`, or starts after it. A log that was
 /// created again, or that comes from an older disk, has another batch at that offset or none. Reads up to two segments.
+///
+/// Records before the first segment of `log` count as deleted, even if their files were lost.
 pub(in crate::shard) fn has_records_of(log: &Path, copy: &Path) -> io::Result<bool> {
     let Some(last) = find_last_batch(copy)? else {
         return Ok(!has_records(copy)?);

@@ -32,6 +32,8 @@ pub struct LogManagerSettings {
     /// high watermarks may go into notes instead of the checkpoint
     pub notes_commits: bool,
     pub producer_expiration_check_interval: Duration,
+    /// The delay before the folder of a deleted log is removed. A change of `log.segment.delete.delay.ms` applies to these
+    /// folders only after a restart, and to segments at once.
     pub file_delete_delay: Duration,
     /// `replica.lag.time.max.ms`
     pub replica_lag_max: Duration,

@@ -1,5 +1,8 @@
 //! Decides whether a run can append to the backup of a partition. If not, the topic gets a new generation or the log a new
 //! edition, because a backup's log only grows at its end.
+//!
+//! Only a topic that is compacted at the time of a run is compared whole. So a compaction that was turned on and off between two
+//! runs can go unnoticed.
 
 use std::ops::Range;
 

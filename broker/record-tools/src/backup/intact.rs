@@ -278,6 +278,7 @@ impl<'a> IntactReader<'a> {
     }
 
     /// Asks one replica, or the leader for `None`.
+    /// Apache's followers answer such a fetch only from Kafka 2.4 on.
     async fn ask(&self, brokers: &mut Brokers, replica: Option<i32>, wanted: &Wanted) -> Offer {
         let bytes = match self.fetch(brokers, replica, wanted.offsets.start, wanted.max_bytes).await
         {

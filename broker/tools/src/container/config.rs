@@ -36,6 +36,7 @@ impl Mounted {
     }
 
     /// wurstmeister's and Debezium's images write their variables into the file, and these keys also without a variable.
+    /// This applies only to a file in `/opt/kafka/config` or `/kafka/config`, and only if a variable sets ZooKeeper's address.
     fn remove_overwritten_keys(&mut self, family: Family, host: &dyn Host) -> Result<()> {
         let mut kept = Settings::default();
         for entry in self.keys.iter() {

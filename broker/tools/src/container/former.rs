@@ -69,6 +69,7 @@ fn stored(host: &dyn Host, folder: &str, key: &str) -> Option<String> {
 }
 
 /// Returns the folder of this broker in this cluster, or else a new one.
+/// Without an id, any folder that no running broker uses may be this broker's.
 pub(super) fn choose_folder(
     id: Option<&str>,
     cluster: &Cluster,

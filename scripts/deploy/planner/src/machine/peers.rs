@@ -20,6 +20,7 @@ const LISTEN_TIME: Duration = Duration::from_secs(3);
 const CALLER_FILE: &str = "/run/zookeeper-kafka-deploy.caller";
 
 /// A port without a server refuses the connection. A firewall usually drops it.
+/// A firewall that answers like a closed port is not found here, and shows only when a later wait times out.
 pub(super) fn find_blocked_ports(
     addresses: &BTreeMap<String, String>,
     ports: &[u16],

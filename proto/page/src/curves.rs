@@ -1,5 +1,7 @@
 //! The values of the last hour. A server records each measure once a step, and equal values in a row take one entry. Pure:
 //! the caller counts the steps.
+//!
+//! A server loses its curves when it stops, so a cluster's totals lack the past values of a broker that has stopped.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};

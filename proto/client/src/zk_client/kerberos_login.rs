@@ -1,4 +1,7 @@
 //! A client's login with Kerberos, and the principal of its server (Java: `SaslServerPrincipal`).
+//!
+//! By default, the principal is `zookeeper/HOST`, where HOST is the name of the server's address. With
+//! `zookeeper.sasl.client.canonicalize.hostname=false`, a host name in the connect string is used as it is written.
 
 use std::net::IpAddr;
 

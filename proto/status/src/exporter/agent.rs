@@ -1,4 +1,7 @@
 //! The option `-javaagent:JAR=[HOST:]PORT:FILE`, and the version of its jar (Java: `io.prometheus.jmx.JavaAgent`).
+//!
+//! An agent counts as the exporter if the jar's name contains `prometheus` or `exporter`, or if `FILE` ends in `.yml` or `.yaml`.
+//! Without `HOST`, the port listens on all interfaces.
 #![allow(clippy::disallowed_methods, reason = "reads the jar that the operator names")]
 
 use std::io::Read;

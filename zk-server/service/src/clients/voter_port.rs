@@ -1,4 +1,7 @@
 //! Accepts the connections of a voter's one port, and gives each to the code that serves its channel on any other server.
+//!
+//! ZooKeeper's protocol opens a session before the login. Such a session can do nothing, but it costs two records in the log, and
+//! may last for `maxSessionTimeout`. `maxClientCnxns` limits the connections of one address.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

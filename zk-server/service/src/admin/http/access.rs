@@ -4,6 +4,8 @@
 //! The default ACL of the root gives those permissions to any invented user. So a client that the operator has not named must
 //! also meet the demands of a client port, of the status page for `Host`, and, unless it is local, of the other znodes' ACLs. A
 //! request under the name of another site needs a password that the operator has set.
+//!
+//! The same rules apply to the command `shed_connections`.
 
 use std::net::IpAddr;
 

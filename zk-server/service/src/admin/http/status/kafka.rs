@@ -1,4 +1,7 @@
 //! A Kafka cluster as its znodes describe it (Java: `kafka.zk.ZkData`). A znode that cannot be read or parsed is left out.
+//!
+//! The brokers' defaults are not read, so `min.insync.replicas` is known only for a topic that sets it. The address of a stopped
+//! broker is known only if someone opened the page while that broker ran.
 
 use std::collections::{BTreeMap, BTreeSet};
 

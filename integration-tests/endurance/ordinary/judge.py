@@ -52,6 +52,8 @@ class Judge:
 
         yield
         self.steady.await_service()
+        # The producer went on during that wait. Those records have met this event too, so they must not count against the next one.
+        self.steady.await_service()
         self.check_budget(event)
         if self.site.is_ours:
             self.await_warnings()

@@ -60,8 +60,8 @@ async fn produce(options: &Options) -> Result<usize, Failure> {
     let mut unreadable = None;
 
     'read: while let Some(chunks) = receive(&mut producer, &mut lines, &mut tell).await {
-        for line in chunks.iter().flatten() {
-            match reader.read(line, now_ms()) {
+        for line in chunks.into_iter().flatten() {
+            match line.and_then(|line| reader.read(&line, now_ms())) {
                 Ok(record) => send(&mut producer, record, &mut tell).await,
                 Err(failure) => {
                     unreadable = Some(failure);
@@ -146,14 +146,19 @@ fn report_lost(topic: &str, lost: &Undelivered) -> usize {
     lost.records.len()
 }
 
-/// Lines of standard input, as many at a time as have arrived.
-fn stdin_lines() -> mpsc::Receiver<Vec<Bytes>> {
+/// Lines of standard input, as many at a time as have arrived. An error of the input comes last.
+fn stdin_lines() -> mpsc::Receiver<Vec<Result<Bytes, Failure>>> {
     let (sender, receiver) = mpsc::channel(16);
     std::thread::spawn(move || {
         let prompt = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-        // An error of standard input ends it, as its end does.
         let input = BufReader::new(Piped::new(std::io::stdin().lock()));
-        let _ = read_lines(input, prompt, |lines| sender.blocking_send(lines).is_ok());
+        let give = |lines| sender.blocking_send(lines).is_ok();
+
+        let read = read_lines(input, prompt, |lines| give(lines.into_iter().map(Ok).collect()));
+        if let Err(error) = read {
+            let message = format!("The rest of the input cannot be read, and is not sent: {error}");
+            give(vec![Err(Failure::new(message))]);
+        }
     });
     receiver
 }

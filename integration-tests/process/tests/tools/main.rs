@@ -27,6 +27,7 @@ mod relay;
 mod restarting_broker;
 mod status_page;
 mod unknown_topics;
+mod unreadable_input;
 mod why;
 mod zkcli;
 mod zkcli_terminal;

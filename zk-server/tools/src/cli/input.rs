@@ -111,7 +111,7 @@ impl Input {
     }
 
     /// The next line; `None` at the end of the input.
-    pub(super) fn read_line(&mut self, prompt: &str) -> Option<String> {
+    pub(super) fn read_line(&mut self, prompt: &str) -> std::io::Result<Option<String>> {
         match self {
             Self::Pipe { from, has_prompt } => {
                 if *has_prompt {
@@ -121,20 +121,19 @@ impl Input {
                 }
 
                 let mut line = Vec::new();
-                let read = from.read_until(b'\n', &mut line);
-                if !read.is_ok_and(|n| n > 0) {
-                    return None;
+                if from.read_until(b'\n', &mut line)? == 0 {
+                    return Ok(None);
                 }
 
                 let line = String::from_utf8_lossy(&line);
-                Some(line.trim_end_matches(['\n', '\r']).to_owned())
+                Ok(Some(line.trim_end_matches(['\n', '\r']).to_owned()))
             }
             Self::Terminal(editor) => loop {
                 match editor.readline(prompt) {
                     Ok(line) => {
                         // A history that is full forgets its oldest line.
                         let _ = editor.add_history_entry(&line);
-                        return Some(line);
+                        return Ok(Some(line));
                     }
                     // Ctrl-C gives the line up, Ctrl-D ends.
                     Err(ReadlineError::Interrupted) => {}
@@ -145,7 +144,7 @@ impl Input {
                             "\nA letter came that is not UTF-8, and the line with it is given up: set the terminal to UTF-8"
                         );
                     }
-                    Err(_) => return None,
+                    Err(_) => return Ok(None),
                 }
             },
         }

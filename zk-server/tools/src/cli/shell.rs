@@ -197,8 +197,13 @@ impl Shell {
         let mut past = CommandHistory::default();
         loop {
             input.set_client(Some(self.zk.clone()));
-            let Some(line) = self.read_line(&mut input) else {
-                break;
+            let line = match self.read_line(&mut input) {
+                Ok(Some(line)) => line,
+                Ok(None) => break,
+                Err(error) => {
+                    err!("The rest of the input cannot be read, and is not run: {error}");
+                    return 1;
+                }
             };
             let line = if is_plain { line } else { words::unescape(&past.expand_and_add(line)) };
             if !line.is_empty() && self.execute(line) == Flow::Exit {
@@ -219,7 +224,7 @@ impl Shell {
     }
 
     /// The next line; events are printed as they come.
-    fn read_line(&self, input: &mut Input) -> Option<String> {
+    fn read_line(&self, input: &mut Input) -> std::io::Result<Option<String>> {
         let watcher = self.watcher.clone();
         let events = self.events.clone();
         let printing = self.runtime.spawn(async move { watcher.print_all(&events).await });

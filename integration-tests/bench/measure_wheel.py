@@ -1,4 +1,9 @@
-"""Measures the size of a wheel, and the time until a new cluster of that wheel has acknowledged its first record."""
+"""Measures the size of a wheel, and the time until a new cluster of that wheel has acknowledged its first record.
+
+Each of 15 rounds starts a `Cluster` below `TMPDIR`, creates a topic with `min.insync.replicas=3`, and sends one
+record with `acks=all`. The time counts from before the format of the folders until the console producer has ended.
+Unlike `--temporary`, these nodes sync their files.
+"""
 
 from __future__ import annotations
 

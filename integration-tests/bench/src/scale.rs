@@ -3,6 +3,14 @@
 //!
 //! A job runs once, because the large ones take minutes. The jobs on partitions share one cluster. If one of them fails,
 //! the next one gets a new cluster, so that it does not pay for the unfinished work.
+//!
+//! - The goals next to Apache's are for the tenth, at which it runs the jobs of the shared cluster. Its brokers use Apache's ZooKeeper,
+//!   and may have 3 GB of heap.
+//! - At the tenth, both the job and its cluster are smaller. The job with 30 brokers has 3 brokers then, and the same partitions.
+//! - The job that creates topics has a cluster of its own, and sends 400 topics in each request.
+//! - A change of settings, quotas or passwords ends with its response.
+//! - The restore fills the log directories of four brokers one after the other, and starts these brokers.
+//! - A job that takes more than 10 minutes fails the run. `--shrink 100` tries the jobs out.
 
 mod admin;
 mod backup;

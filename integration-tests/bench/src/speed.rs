@@ -1,4 +1,9 @@
 //! The throughput of one producer, and its slowest answers. A short burst may end before the disk has to keep up, so the rounds are long.
+//!
+//! A short burst of large produces can give the two brokers different work. Our broker starts write-back after each 8 MiB, so it meets
+//! the disk at once. Apache's broker leaves the bytes in the page cache until a segment is full, or until Linux writes them. With the
+//! default segments of 1 GiB, its burst can end before that. A slow disk can therefore put ours behind in a burst. In return, the sync of
+//! a full segment has little left to write. The benchmark's smaller segments make both brokers write during the round.
 
 mod link;
 pub(crate) mod network;

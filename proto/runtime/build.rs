@@ -3,6 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
+// `Cargo.toml` has the reason for this dependency.
+use syn as _;
+
 const ROOT: &str = "../..";
 /// `git archive` writes the commit here: see `.gitattributes`.
 const ARCHIVED_COMMIT: &str = "$Format:%H$";

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::escape;
 use proto_runtime::format::local_time::LocalTime;
 use proto_runtime::format::text::{format_clock, format_size, format_thousands, shorten};
@@ -129,7 +129,7 @@ pub(super) fn render_charts(
     events: &[Entry],
     events_href: &str,
     now_ms: i64,
-) -> Markup {
+) -> Html {
     let lines = charts.iter().flat_map(|chart| &chart.lines);
     let steps = lines.map(|(_, values)| values.len()).max().unwrap_or(0);
     let span = SPANS.into_iter().find(|span| *span >= steps);

@@ -1,6 +1,6 @@
 //! A page as HTML. maud escapes all text, and `visible` shows the characters that have no glyph.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use proto::escape;
 use proto_runtime::format::local_time::LocalTime;
 use proto_runtime::format::text::{
@@ -82,7 +82,7 @@ pub(super) fn render_page(site: &Site, query: &Query, page: &Page, now_ms: i64) 
 }
 
 /// The form is outside of `main`, so that an update keeps the typed text.
-fn render_search(query: &Query) -> Markup {
+fn render_search(query: &Query) -> Html {
     let hint = match query.subject {
         Subject::Znode(_) => "Search below this znode",
         _ => "Search this page",
@@ -99,7 +99,7 @@ fn render_search(query: &Query) -> Markup {
     }
 }
 
-fn render_branch(branch: &Branch) -> Markup {
+fn render_branch(branch: &Branch) -> Html {
     let more = branch.child_count.unwrap_or(0).saturating_sub(branch.children.len());
     let is_open = !branch.children.is_empty();
     html! {
@@ -138,7 +138,7 @@ pub(super) fn favicon(level: &str) -> String {
     )
 }
 
-fn render_content(query: &Query, page: &Page, now_ms: i64) -> Markup {
+fn render_content(query: &Query, page: &Page, now_ms: i64) -> Html {
     let (events, events_table) = &page.marks;
     // Further findings would push the requested rows off a phone's screen.
     let is_selection =
@@ -213,7 +213,7 @@ fn render_content(query: &Query, page: &Page, now_ms: i64) -> Markup {
     }
 }
 
-fn render_details(finding: &Finding, now_ms: i64) -> Markup {
+fn render_details(finding: &Finding, now_ms: i64) -> Html {
     let since = finding.since_ms.map(|ms| ("Since ", ms));
     let since = since.or(finding.noticed_ms.map(|ms| ("First seen on this page at ", ms)));
     html! {
@@ -229,7 +229,7 @@ fn render_details(finding: &Finding, now_ms: i64) -> Markup {
 }
 
 /// The part below a headline: the details of one finding, or all findings that have that cause.
-fn render_group(group: &[&Finding], now_ms: i64) -> Markup {
+fn render_group(group: &[&Finding], now_ms: i64) -> Html {
     html! {
         @for finding in group {
             @if finding.cause.is_some() { p.effect { (escape::line(&finding.sentence)) } }
@@ -239,7 +239,7 @@ fn render_group(group: &[&Finding], now_ms: i64) -> Markup {
 }
 
 /// The head of a column: a link that sorts by it, or reverses the order. Numbers begin with the largest.
-fn render_heading(query: &Query, table: &Table, name: &str, class: Option<&str>) -> Markup {
+fn render_heading(query: &Query, table: &Table, name: &str, class: Option<&str>) -> Html {
     let mut sorted = query.for_table(table.id, 1);
     let field = field_name(name);
     let current = sorted.sort.take().filter(|sort| sort.field == field);
@@ -257,7 +257,7 @@ fn render_heading(query: &Query, table: &Table, name: &str, class: Option<&str>)
     }
 }
 
-fn render_table(query: &Query, table: &Table, now_ms: i64) -> Markup {
+fn render_table(query: &Query, table: &Table, now_ms: i64) -> Html {
     let cells = |column: usize| table.rows.iter().filter_map(move |row| row.get(column));
     // A column without any value is left out.
     let is_shown = |column: &usize| cells(*column).any(|cell| !matches!(cell, Cell::Unknown));
@@ -316,7 +316,7 @@ fn render_table(query: &Query, table: &Table, now_ms: i64) -> Markup {
     }
 }
 
-fn render_cell(cell: &Cell, now_ms: i64) -> Markup {
+fn render_cell(cell: &Cell, now_ms: i64) -> Html {
     match cell {
         Cell::Unknown => html! { span.unknown { "–" } },
         Cell::Text(text) => html! { (escape::line(text)) },

@@ -1,6 +1,6 @@
 //! The records of a topic as HTML and as JSON.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use proto::escape;
 use proto_runtime::format::local_time::LocalTime;
 use proto_runtime::format::text::{format_clock, format_size, format_thousands};
@@ -30,7 +30,7 @@ fn value_format(query: &Query) -> Format {
     }
 }
 
-pub(crate) fn render_records(query: &Query, listing: &Listing, now_ms: i64) -> Markup {
+pub(crate) fn render_records(query: &Query, listing: &Listing, now_ms: i64) -> Html {
     let selection = &query.records;
     let zone = LocalTime::from_millis(now_ms).zone;
     html! {
@@ -69,7 +69,7 @@ pub(crate) fn render_records(query: &Query, listing: &Listing, now_ms: i64) -> M
     }
 }
 
-fn render_list(query: &Query, listing: &Listing, now_ms: i64) -> Markup {
+fn render_list(query: &Query, listing: &Listing, now_ms: i64) -> Html {
     let selection = &query.records;
     let partition = selection.partition.parse().unwrap_or(0);
     let cursor = listing.cursor.format();
@@ -104,7 +104,7 @@ fn render_list(query: &Query, listing: &Listing, now_ms: i64) -> Markup {
     }
 }
 
-fn render_record(query: &Query, record: &Record, now_ms: i64) -> Markup {
+fn render_record(query: &Query, record: &Record, now_ms: i64) -> Html {
     let single = href(query, record.partition, |next| {
         next.offset = record.offset.to_string();
         next.is_single = true;
@@ -141,7 +141,7 @@ fn render_record(query: &Query, record: &Record, now_ms: i64) -> Markup {
     }
 }
 
-fn render_field(field: Option<&Field>, format: Format) -> Markup {
+fn render_field(field: Option<&Field>, format: Format) -> Html {
     let Some(field) = field else {
         return html! { small { "null" } };
     };

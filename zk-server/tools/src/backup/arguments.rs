@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::builder::{NonEmptyStringValueParser, PossibleValue};
 use clap::error::ContextKind;
 use clap::{Arg, Command, ValueHint};
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use proto::zk::path::{PathError, validate};
 use proto_runtime::process::folders::{FolderError, parse_option};
 use zk_service::store::purge::LEAST_RETAINED;
@@ -206,7 +206,7 @@ fn respell(command: &Command, args: &[String]) -> Vec<String> {
     respelled
 }
 
-pub(super) fn parse(args: &[String], now: &Zoned) -> Result<(Action, Options), UsageError> {
+pub(super) fn parse(args: &[String], now: &ZonedDateTime) -> Result<(Action, Options), UsageError> {
     let command = command("zkBackup.sh");
     let respelled = respell(&command, args);
     let matches = command.try_get_matches_from(respelled).map_err(|error| {
@@ -315,7 +315,7 @@ mod tests {
 
     fn parse_line(line: &str) -> Result<(Action, Options), UsageError> {
         let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
-        parse(&words, &Zoned::now())
+        parse(&words, &ZonedDateTime::now())
     }
 
     #[test]

@@ -48,7 +48,7 @@ pub use arguments::command;
 const INVALID_INVOCATION: u8 = 2;
 
 pub fn run(args: &[String]) -> ExitCode {
-    let now = Timestamp::now().to_zoned(system_zone().clone());
+    let now = Timestamp::now().to_zoned_datetime(system_zone().clone());
     let (action, options) = match arguments::parse(args, &now) {
         Ok(parsed) => parsed,
         Err(UsageError::Clap(error)) => {

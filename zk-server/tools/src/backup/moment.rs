@@ -2,7 +2,7 @@
 
 use jiff::civil::{DateTime, Time};
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
-use jiff::{Span, Timestamp, Zoned};
+use jiff::{Span, Timestamp, ZonedDateTime};
 use zk_service::ids::Zxid;
 
 use crate::backup::files::Moment;
@@ -23,7 +23,7 @@ pub(super) enum MomentError {
 }
 
 /// Parses a moment. Times without a zone are in that of `now`.
-pub(super) fn parse(text: &str, now: &Zoned) -> Result<Moment, MomentError> {
+pub(super) fn parse(text: &str, now: &ZonedDateTime) -> Result<Moment, MomentError> {
     let words: Vec<&str> = text.split_whitespace().collect();
     let typed = words.join(" ").to_lowercase();
     let zxid = |text: &str| {
@@ -74,7 +74,7 @@ fn resolve_local(text: &str, civil: DateTime, zone: &TimeZone) -> Result<Timesta
     };
 
     let with_offset = |offset| {
-        let zoned = civil.to_zoned(TimeZone::fixed(offset));
+        let zoned = civil.to_zoned_datetime(TimeZone::fixed(offset));
         let zoned = zoned.map_err(|_| syntax_error(text))?;
         Ok::<_, MomentError>(zoned.strftime("%Y-%m-%d %H:%M:%S%.f%:z").to_string())
     };
@@ -92,7 +92,7 @@ enum Typed {
     Local(DateTime),
 }
 
-fn parse_time(typed: &str, now: &Zoned) -> Option<Typed> {
+fn parse_time(typed: &str, now: &ZonedDateTime) -> Option<Typed> {
     if let Some(span) = typed.strip_suffix(" ago") {
         let span: Span = span.parse().ok()?;
         return Some(Typed::Exact(now.checked_sub(span).ok()?.timestamp()));
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn times_are_read_as_people_type_them() {
         let instant = |text: &str| text.parse::<Timestamp>().unwrap();
-        let now = instant("2026-12-24T12:00:00Z").to_zoned(TimeZone::fixed(offset(2)));
+        let now = instant("2026-12-24T12:00:00Z").to_zoned_datetime(TimeZone::fixed(offset(2)));
         for (typed, meant) in [
             ("10 min ago", "2026-12-24T11:50:00Z"),
             (" 1 Hour  5 minutes ago ", "2026-12-24T10:55:00Z"),
@@ -186,7 +186,7 @@ mod tests {
     fn repeated_or_skipped_local_time_needs_its_offset() {
         let instant = |text: &str| text.parse::<Timestamp>().unwrap();
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        let now = instant("2026-10-25T12:00:00Z").to_zoned(zone);
+        let now = instant("2026-10-25T12:00:00Z").to_zoned_datetime(zone);
         let error = parse("2:30", &now).unwrap_err().to_string();
         assert!(error.contains("occurs twice"), "{error}");
         let offered = error.split('"').skip(3).step_by(2);

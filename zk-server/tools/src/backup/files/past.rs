@@ -2,7 +2,7 @@
 //!
 //! Only the subtree and its ancestors are kept in memory.
 
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use proto::zk::acl::Acl;
 use proto::zk::client::OwnedAcl;
 use proto::zk::stat::StatPersisted;
@@ -55,8 +55,10 @@ impl Moment {
 pub fn format_time(time_ms: i64) -> String {
     let zone = system_zone();
     let local = LocalTime::from_millis(time_ms).to_string();
-    let zoned = Timestamp::from_millisecond(time_ms).map(|time| time.to_zoned(zone.clone()));
-    let is_repeated = |zoned: &Zoned| zone.to_ambiguous_timestamp(zoned.datetime()).is_ambiguous();
+    let zoned =
+        Timestamp::from_millisecond(time_ms).map(|time| time.to_zoned_datetime(zone.clone()));
+    let is_repeated =
+        |zoned: &ZonedDateTime| zone.to_ambiguous_timestamp(zoned.datetime()).is_ambiguous();
     let offset = zoned.ok().filter(is_repeated);
     let offset = offset.map(|zoned| zoned.strftime("%:z").to_string());
     local.replace(',', ".") + &offset.unwrap_or_default()

@@ -1,9 +1,10 @@
 //! The Java machine: runs classes of a peer, compiles and runs small Java programs against it.
 #![allow(clippy::disallowed_methods, reason = "starts real processes, compiles into target/")]
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
 
@@ -40,9 +41,31 @@ pub(super) const BRIEF: [&str; 6] = [
     "-XX:-UsePerfData",
 ];
 
+/// The beginnings of the names of peers that call `Subject.getSubject`. That method always fails since Java 24.
+const OLD_PEERS: [&str; 8] = [
+    "hdfs-",
+    "spark-",
+    "kafka-0.",
+    "kafka-2.",
+    "kafka-3.3.",
+    "kafka-clients-0.",
+    "kafka-clients-1.",
+    "kafka-streams-2.",
+];
+
+/// The programs of Debian's `default-jdk-headless`, which is Java 17 in Debian 12 and Java 21 in Debian 13.
+const DEBIANS_JDK: &str = "/usr/lib/jvm/default-java/bin";
+
+/// Returns a program of the JDK for this peer. That is the JDK in `PATH`, unless the peer needs an older one.
+fn jdk_program(peer: &str, name: &str) -> PathBuf {
+    let is_old = OLD_PEERS.iter().any(|start| peer.starts_with(start));
+    let debians = Path::new(DEBIANS_JDK).join(name);
+    if is_old && debians.is_file() { debians } else { name.into() }
+}
+
 /// Passes [`BRIEF`] to the Java machine of one of the JDK's tools.
-pub(super) fn jdk_tool(name: &str) -> Command {
-    let mut command = Command::new(name);
+pub(super) fn jdk_tool(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
     command.args(BRIEF.map(|option| format!("-J{option}")));
     command
 }
@@ -107,7 +130,7 @@ impl Java {
     }
 
     fn command_on(self, peer: &str, class_path: &str, options: &[&str], main: &str) -> Command {
-        let mut command = Command::new("java");
+        let mut command = Command::new(jdk_program(peer, "java"));
         let mut brief: Vec<String> = Vec::new();
         if !options.contains(&MEASURED) {
             brief.extend(BRIEF.map(str::to_owned));
@@ -126,6 +149,9 @@ impl Java {
                 "-Dpeer.log=WARN",
                 "-Djava.awt.headless=true",
                 "-Djava.net.preferIPv4Stack=true",
+                // Java 25 otherwise prints warnings about the codecs and about Netty.
+                "--enable-native-access=ALL-UNNAMED",
+                "-Dsun.misc.unsafe.memory.access=allow",
             ])
             .args(brief)
             .args(options)
@@ -166,7 +192,7 @@ impl Java {
             // Once: another test's Java machine may be reading the classes.
             if std::fs::read_to_string(&compiled).ok().as_ref() != Some(&wanted) {
                 std::fs::create_dir_all(&classes).expect("target/ can be written");
-                let mut javac = jdk_tool("javac");
+                let mut javac = jdk_tool(jdk_program(peer, "javac"));
                 javac
                     .args(["-nowarn", "-Xlint:none", "-proc:none"])
                     .args(["-cp", &class_path, "-d"])

@@ -85,7 +85,7 @@ stage_fuzz() { run_cargo check --locked --manifest-path integration-tests/fuzz/C
 
 stage_python() (
   tools=$target/python-lints
-  python3 -m venv "$tools" && "$tools/bin/pip" install --quiet --disable-pip-version-check mypy==2.5.0 ruff==0.17.8 pytest==8.4.2 || exit
+  python3 -m venv "$tools" && "$tools/bin/pip" install --quiet --disable-pip-version-check mypy==2.5.0 ruff==0.17.9 pytest==9.2.0 || exit
 
   cd "$root/scripts/python" || exit
   "$tools/bin/ruff" check --no-cache --config pyproject.toml . ../package/image_config.py ../../integration-tests/{bench,packages} || exit
@@ -145,7 +145,8 @@ need_standard_tools() {
 # The programs of others, and the networks between them and ours.
 need_peers() {
   need_standard_tools
-  need_program javac default-jdk-headless
+  # Old releases of Apache's programs need this JDK, even if a newer one is in the PATH.
+  need_file /usr/lib/jvm/default-java/bin/javac default-jdk-headless
   need_program mvn maven
   need_program go golang-go
   need_venv

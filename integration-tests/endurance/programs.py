@@ -14,14 +14,12 @@ ROOT = HERE.parent.parent
 TARGET = (ROOT / os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
 WORK = TARGET / "endurance"
 PEERS = HERE.parent / "peers"
-PYTHON_PACKAGES = ["confluent_kafka==2.4.0", "kazoo==2.11.0"]
-# This librdkafka has the groups of Kafka 4.
-OPERATOR_PACKAGES = ["confluent_kafka==2.16.0", "kazoo==2.11.0"]
+PYTHON_PACKAGES = ["confluent_kafka==2.16.2", "kazoo==2.11.0"]
 # The needed commands, with their packages in Debian.
 COMMANDS = {"cc": "gcc", "ip": "iproute2", "javac": "default-jdk-headless", "mvn": "maven", "nsenter": "util-linux"}
 BRIEF_JVM = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
 MAVEN_ATTEMPTS = 3
-GO_VERSION = "go1.26.8"
+GO_VERSION = "go1.27.5"
 
 
 def isolate():
@@ -79,12 +77,12 @@ def java_command(class_path, heap_mb, log_level, main):
     return ["java", *options, "-cp", f"{PEERS / 'conf'}:{class_path}", main]
 
 
-def install_python(packages=PYTHON_PACKAGES):
+def install_python():
     def make_commands(folder):
         pip = [folder / "bin/python3", "-m", "pip", "--disable-pip-version-check", "-q", "install"]
-        return [[sys.executable, "-m", "venv", folder], [*pip, "--only-binary", "confluent_kafka", *packages]]
+        return [[sys.executable, "-m", "venv", folder], [*pip, "--only-binary", "confluent_kafka", *PYTHON_PACKAGES]]
 
-    return str(build_once("python", f"{sys.version} {packages}", make_commands) / "bin/python3")
+    return str(build_once("python", f"{sys.version} {PYTHON_PACKAGES}", make_commands) / "bin/python3")
 
 
 def build_library(name):

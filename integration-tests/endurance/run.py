@@ -146,7 +146,7 @@ def run_ordinary_days(side: str, count: int) -> bool:
     if any(plan.has_java for plan in plans):
         order["java_clients"] = programs.build_java_clients()
 
-    outcomes = run_plans(iter(plans), programs.install_python(programs.OPERATOR_PACKAGES), {side: order}, complaints)
+    outcomes = run_plans(iter(plans), programs.install_python(), {side: order}, complaints)
     return complaints.report_sum(outcomes)
 
 
@@ -196,10 +196,10 @@ def main():
         sys.exit(not run_topics(minutes, options.topics))
     names = iter([minutes]) if is_named else draw_seeds(int(minutes))
     if options.operator:
-        plans, packages, reporter = map(schedule.make_plan, names), programs.OPERATOR_PACKAGES, summary
+        plans, reporter = map(schedule.make_plan, names), summary
         orders = {"ours": make_operators_order()}
     else:
-        plans, packages, reporter = map(make_node_plan if options.nodes else make_plan, names), programs.PYTHON_PACKAGES, report
+        plans, reporter = map(make_node_plan if options.nodes else make_plan, names), report
         limit_mb = int(os.environ.get("ENDURANCE_LIMIT_MB") or (SHORT_PLAN_LIMIT_MB if is_short else 0))
         orders = {side: make_order(side) | {"limit_mb": limit_mb} for side in sides}
         if minutes == UPGRADE_PLAN.name:
@@ -208,7 +208,7 @@ def main():
             orders["ours"]["tools"] = programs.find_scripts(orders["ours"]["servers"])
         if minutes == MIXED_DAMAGE_PLAN.name:
             orders["ours"]["servers"][f"broker-{SPARED_MACHINE}"] = programs.find_servers("apache")["broker"]
-    outcomes = run_plans(plans, programs.install_python(packages), orders, reporter)
+    outcomes = run_plans(plans, programs.install_python(), orders, reporter)
     has_sum_passed = reporter.report_sum(outcomes, sides)
     failed = [outcome.plan for outcome in outcomes if not outcome.has_passed]
     for plan in failed:

@@ -34,7 +34,7 @@ def main():
     os.environ["PATH"] += ":/usr/sbin:/sbin"
     if obstacle := programs.find_obstacle():
         sys.exit(f"This host cannot run the test: {obstacle}")
-    servers, python, probe = programs.find_servers("ours"), programs.install_python(programs.OPERATOR_PACKAGES), build_probe()
+    servers, python, probe = programs.find_servers("ours"), programs.install_python(), build_probe()
     folder = tempfile.mkdtemp(prefix="plateau-", dir=programs.WORK)
     command = [*programs.isolate(), python, "-u", HERE / "waves.py", folder, str(waves), probe]
     command += [*servers["zookeeper"], *servers["broker"]]

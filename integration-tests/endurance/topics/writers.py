@@ -21,6 +21,9 @@ MAX_TOPICS_PER_TRANSACTION, MAX_TOPICS_PER_COMMIT = 60, 12
 # A key is in use for a few steps, so no later write hides the loss of its last value.
 KEYS_IN_USE = 8
 SETTINGS = cluster.CLIENT_SETTINGS | {"reconnect.backoff.max.ms": 500, "retry.backoff.ms": 30, "topic.metadata.refresh.interval.ms": 5000}
+# librdkafka 2.16 keeps a group's coordinator after that broker has left the cluster, with Apache's brokers too. A transaction then
+# sends no offsets, and ignores its timeout, until any connection changes its state. So these producers close idle connections.
+TRANSACTION_SETTINGS = {"transaction.timeout.ms": 900_000, "connections.max.idle.ms": 2000}
 
 Configs = dict[str, dict[str, str]]
 
@@ -71,7 +74,7 @@ class Workload:
 
         self.consumers = {group: Consumer(SETTINGS | {"group.id": group, "enable.auto.commit": False}) for group in GROUPS}
         self.plain = self.new_producer({"enable.idempotence": True})
-        self.transactional = {group: self.new_producer({"transactional.id": group, "transaction.timeout.ms": 900_000}) for group in GROUPS[1:]}
+        self.transactional = {group: self.new_producer({"transactional.id": group, **TRANSACTION_SETTINGS}) for group in GROUPS[1:]}
         for producer in self.transactional.values():
             retry(producer.init_transactions)
 

@@ -15,7 +15,7 @@ mod transcript;
 pub(crate) use java::KEEP_CLASSES;
 pub use java::{Java, MEASURED, java};
 pub use kafka::{JavaBroker, broker_command, broker_count};
-pub use python::python;
+pub use python::{CONFLUENT_KAFKA, python};
 pub use recorded::{first_or_all, is_full_run, leading_or_all, recorded};
 pub use transcript::{Apache, with_apache};
 

@@ -7,7 +7,10 @@ use std::process::Command;
 use super::maven::{cache, lock};
 use crate::proc::{defer_to_extended_run, run};
 
-/// A Python that has `packages` (`confluent_kafka==2.4.0`), kept under `name`, or the reason why it is unavailable.
+/// The version of librdkafka's binding for all tests, as pip names it.
+pub const CONFLUENT_KAFKA: &str = "confluent_kafka==2.16.2";
+
+/// A Python that has `packages` (`kazoo==2.11.0`), kept under `name`, or the reason why it is unavailable.
 #[track_caller]
 pub fn python(name: &str, packages: &[&str]) -> Result<PathBuf, String> {
     defer_to_extended_run("it needs packages from PyPI");

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use harness::broker::BrokerConfig;
 use harness::java_or_skip;
-use harness::peers::{Java, python};
+use harness::peers::{CONFLUENT_KAFKA, Java, python};
 use harness::proc::{Port, Process, binary, repo_root, run, skipped, wait_until};
 use harness::zk::{ZkClient, ZkConfig, ZkServer};
 use tempfile::TempDir;
@@ -136,7 +136,7 @@ fn lines_are_stored_in_hdfs() {
 with hdfs.InsecureClient(sys.argv[1]).read('/root/data/data_stream.txt') as file:
     sys.stdout.buffer.write(file.read())";
     let java = java_or_skip!();
-    let packages = ["confluent_kafka==2.4.0", "hdfs==2.7.3"];
+    let packages = [CONFLUENT_KAFKA, "hdfs==2.7.3"];
     let python = match python("confluent-kafka-hdfs", &packages) {
         Ok(python) => python,
         Err(why) => return skipped(&why),

@@ -6,20 +6,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use harness::peers::python;
+use harness::peers::{CONFLUENT_KAFKA, python};
 use harness::proc::{binary, repo_root, run, skipped};
 use tempfile::TempDir;
 
 use crate::packages::run_slow;
 
 const PAGE: &str = "docs/reference/testing.md";
-const TOOLS: [&str; 5] = [
-    "gevent==26.9.0",
-    "kazoo==2.11.0",
-    "confluent_kafka==2.4.0",
-    "pytest==8.4.2",
-    "pytest-xdist==3.9.0",
-];
+const TOOLS: [&str; 5] =
+    ["gevent==26.9.0", "kazoo==2.11.0", CONFLUENT_KAFKA, "pytest==9.2.0", "pytest-xdist==3.9.0"];
 
 /// A virtual environment without packages.
 struct Environment {

@@ -1,7 +1,7 @@
 //! Testcontainers' module for Python, and the steps of its other modules for Kafka. Each starts a waiting shell, adds a script, and
 //! waits for a line of the log.
 
-use harness::peers::python;
+use harness::peers::{CONFLUENT_KAFKA, python};
 use harness::proc::{skipped, wait_until};
 
 use super::engine::{Container, Engine};
@@ -56,7 +56,7 @@ fn append_format(options: &str) -> String {
 fn module_for_python_passes_a_record_with_and_without_kraft() {
     let Some(engine) = Engine::new() else { return };
     // The module imports `packaging`, and does not declare it.
-    let packages = ["confluent_kafka==2.4.0", "packaging==25.0", "testcontainers==4.15.0"];
+    let packages = [CONFLUENT_KAFKA, "packaging==26.4", "testcontainers==4.16.0"];
     let python = match python("testcontainers", &packages) {
         Ok(python) => python,
         Err(why) => return skipped(&why),

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use harness::peers::{Java, java, python};
+use harness::peers::{CONFLUENT_KAFKA, Java, java, python};
 use harness::proc::{Process, binary, repo_root, run, skipped, wait_until};
 use harness::zk::http_get;
 
@@ -437,7 +437,7 @@ fn assert_serves(port: u16, mut process: Process) {
 
 fn run_guide(origin: Origin, java: Option<Java>, is_chosen: impl Fn(&Block) -> bool) {
     let blocks: Vec<Block> = guide_pages().iter().flat_map(|page| read_blocks(page)).collect();
-    let python = match python("confluent-kafka-2.4.0", &["confluent_kafka==2.4.0"]) {
+    let python = match python("confluent-kafka", &[CONFLUENT_KAFKA]) {
         Ok(python) => python,
         Err(reason) => return skipped(&reason),
     };

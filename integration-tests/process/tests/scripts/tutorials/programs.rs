@@ -1,11 +1,11 @@
 //! The producers and consumers of `scenarios/clients`. Those in Java use Apache's library, and those in Python use
-//! confluent_kafka 2.4.0.
+//! confluent_kafka.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use harness::java_or_skip;
-use harness::peers::{Java, first_or_all, is_full_run, python};
+use harness::peers::{CONFLUENT_KAFKA, Java, first_or_all, is_full_run, python};
 use harness::proc::{Process, repo_root, run, skipped, wait_until};
 use nix::sys::signal::Signal;
 
@@ -140,7 +140,7 @@ fn java_consumers_resume_in_their_group() {
 
 #[test]
 fn produce_and_consume_in_python() {
-    let python = match python("confluent-kafka-2.4.0", &["confluent_kafka==2.4.0"]) {
+    let python = match python("confluent-kafka", &[CONFLUENT_KAFKA]) {
         Ok(python) => python,
         Err(why) => return skipped(&why),
     };

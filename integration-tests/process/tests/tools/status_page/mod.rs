@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use harness::broker::{BrokerConfig, Client, RawKafka, create_on};
-use harness::peers::python;
+use harness::peers::{CONFLUENT_KAFKA, python};
 use harness::proc::{Port, TEST_TIMEOUT, exchange, skipped, wait_until, wait_until_steady};
 use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, http_get, http_post};
 use proto::kafka::ErrorCode;
@@ -45,7 +45,7 @@ fn admin_lines(port: &Port) -> [String; 3] {
 
 /// Returns the command for a Python program with librdkafka, or notes the test as skipped.
 fn librdkafka(program: &str) -> Option<Command> {
-    let python = python("confluent-kafka-2.4.0", &["confluent_kafka==2.4.0"]);
+    let python = python("confluent-kafka", &[CONFLUENT_KAFKA]);
     let mut command = Command::new(python.map_err(|why| skipped(&why)).ok()?);
     command.args(["-c", program]);
     Some(command)

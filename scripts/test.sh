@@ -42,8 +42,8 @@ integration  real processes, ours and Apache's"
 basic_stages=(fmt build unit simulation integration)
 extended_stages=(deny python shell workflow clippy build unit simulation clients integration)
 
-# The versions of clippy that the sources were checked with: those of Rust 1.85 to 1.96.
-lints_from=0.1.85 lints_to=0.1.96
+# The versions of clippy that the sources were checked with: those of Rust 1.85 to 1.100.
+lints_from=0.1.85 lints_to=0.1.100
 clippy_version() { cargo clippy --version 2> /dev/null | cut -d' ' -f2; }
 
 whole_workspace=(--color never --config term.quiet=false --workspace --all-targets --locked)

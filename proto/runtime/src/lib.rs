@@ -8,3 +8,6 @@ pub mod metrics;
 pub mod net;
 pub mod process;
 pub mod version;
+
+// `Cargo.toml` has the reason for this dependency.
+use anyhow as _;

@@ -74,7 +74,7 @@ pub async fn keep(
     inbox: &Inbox,
 ) -> Infallible {
     if info.lease.is_none() {
-        return std::future::pending().await;
+        std::future::pending::<()>().await;
     }
     tokio::select! {
         biased;

@@ -314,7 +314,7 @@ impl World {
         let (mut acknowledged, mut delivered) = (None, None);
         for pending in &mut process.shares.pending {
             if let Some((_, offsets)) = pending.acks.take_if(|(own, _)| *own == ticket) {
-                acknowledged = Some(offsets).filter(|_| is_confirmed);
+                acknowledged = is_confirmed.then_some(offsets);
             }
             let is_own = pending.acquisition.take_if(|own| *own == ticket).is_some();
             match &mut pending.result {

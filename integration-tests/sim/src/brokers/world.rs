@@ -520,10 +520,7 @@ impl World {
         let node = match &event {
             Event::Arrive { conn, to_server, .. } => self.conns.get(conn)?.end(*to_server),
             Event::Dialled { conn, .. } => self.conns.get(conn)?.end(false),
-            Event::AskedInVain { conn, .. } => match self.conns.get(conn) {
-                Some(conn) => conn.end(false),
-                None => return None,
-            },
+            Event::AskedInVain { conn, .. } => self.conns.get(conn)?.end(false),
             Event::Session { id } => match self.sessions.get(id)?.owner {
                 Some((node, _)) => node,
                 None => return Some(event),

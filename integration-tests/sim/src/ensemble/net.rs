@@ -264,10 +264,10 @@ impl World {
     pub(super) fn drop_links(&mut self, server: usize, notify: bool) {
         let mut gone = Vec::new();
         for (&number, link) in &mut self.links {
-            for end in 0..2 {
-                if link.ends[end].server == server && link.ends[end].open {
-                    link.ends[end].open = false;
-                    gone.push((number, 1 - end));
+            for (side, end) in link.ends.iter_mut().enumerate() {
+                if end.server == server && end.open {
+                    end.open = false;
+                    gone.push((number, 1 - side));
                 }
             }
         }

@@ -150,7 +150,7 @@ fn damage(random: &mut Rng, path: &Path, whole: &[u8]) -> Option<Vec<u8>> {
         true => bytes.truncate(at),
         false => bytes[at] ^= 1 << random.below(8),
     }
-    Some(bytes).filter(|_| !random.chance(10))
+    (!random.chance(10)).then_some(bytes)
 }
 
 #[test]

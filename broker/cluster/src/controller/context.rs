@@ -76,7 +76,8 @@ pub(super) struct Topic {
     pub(super) id: Option<Uuid>,
     /// of its znode
     pub(super) version: i32,
-    pub(super) partitions: BTreeMap<i32, Partition>,
+    /// A partition is large, and the map has room for at least eleven.
+    pub(super) partitions: BTreeMap<i32, Box<Partition>>,
 }
 
 #[derive(Debug, Default)]
@@ -138,18 +139,18 @@ impl ClusterState {
     }
 
     pub(super) fn partition(&self, tp: &TopicPartition) -> Option<&Partition> {
-        self.topics.get(&tp.topic)?.partitions.get(&tp.partition)
+        self.topics.get(&tp.topic)?.partitions.get(&tp.partition).map(Box::as_ref)
     }
 
     pub(super) fn partition_mut(&mut self, tp: &TopicPartition) -> Option<&mut Partition> {
-        self.topics.get_mut(&tp.topic)?.partitions.get_mut(&tp.partition)
+        self.topics.get_mut(&tp.topic)?.partitions.get_mut(&tp.partition).map(Box::as_mut)
     }
 
     /// Every partition with its name.
     pub(super) fn all_partitions(&self) -> impl Iterator<Item = (TopicPartition, &Partition)> {
         self.topics.iter().flat_map(|(topic, state)| {
             state.partitions.iter().map(|(index, partition)| {
-                (TopicPartition { topic: topic.clone(), partition: *index }, partition)
+                (TopicPartition { topic: topic.clone(), partition: *index }, partition.as_ref())
             })
         })
     }

@@ -309,7 +309,7 @@ impl Controller {
         for (index, assignment) in znode.partitions {
             topic.partitions.entry(index).or_insert_with(|| {
                 new.push(TopicPartition { topic: key.clone(), partition: index });
-                Partition { assignment, ..Partition::default() }
+                Box::new(Partition { assignment, ..Partition::default() })
             });
         }
         new

@@ -6,6 +6,7 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context, Result};
 use proto_runtime::format::local_time::LocalTime;
@@ -207,7 +208,17 @@ fn describe_machine() -> String {
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
     let kernel = read("/proc/sys/kernel/osrelease");
     let kernel = kernel.trim().split('-').next().unwrap_or_default();
-    format!("Servers and load share {cores} cores of {model}, with Linux {kernel}.\n",)
+    let java = java_version();
+    format!("Servers and load share {cores} cores of {model}, with Linux {kernel} and {java}.\n")
+}
+
+/// Returns the name and the version of the JVM in `PATH`, such as "openjdk 25.0.3".
+fn java_version() -> String {
+    let Ok(output) = Command::new("java").arg("--version").output() else {
+        return "an unknown JVM".to_owned();
+    };
+    let text = String::from_utf8_lossy(&output.stdout);
+    Vec::from_iter(text.split_whitespace().take(2)).join(" ")
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-# Runs the basic and the extended tests for each change. For a tag such as v1.5.0 it then builds the release, and attaches its files.
+# Runs the basic and the extended tests for each change. For a tag such as v1.6.0 it then builds the release, and attaches its files.
 name: CI
 
 on:

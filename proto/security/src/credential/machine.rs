@@ -34,23 +34,34 @@ pub(crate) struct Policy {
     max_backoff: Duration,
     /// time before a secret that the source has refused is tried again
     refusal_pause: Duration,
+    /// the shorter pauses after the first refusals of a process that has never had a credential
+    start_pauses: &'static [Duration],
     /// length of an outage during which a login without a credential waits for the next attempt
     awaited_outage: Duration,
 }
 
 impl Policy {
     /// A KDC counts wrong keys, usually for 30 minutes, and locks the account after a few.
+    ///
+    /// A server whose first key is refused cannot serve, and the KDC may only lack a key that is on its way. Java's server ends then, and
+    /// its next start asks again. Ours asks twice more, which is too seldom to lock an account.
     pub(crate) const FOR_TICKETS: Self = Self {
         first_backoff: Duration::from_secs(1),
         max_backoff: Duration::from_secs(5),
         refusal_pause: Duration::from_secs(30 * 60),
+        start_pauses: &[Duration::from_secs(60), Duration::from_secs(5 * 60)],
         awaited_outage: Duration::ZERO,
     };
 
     /// A refused secret is tried as often as in Java, because only the provider's side can change.
     pub(crate) fn for_tokens((first_backoff, max_backoff): (Duration, Duration)) -> Self {
-        let refusal_pause = Duration::from_secs(10);
-        Self { first_backoff, max_backoff, refusal_pause, awaited_outage: max_backoff }
+        Self {
+            first_backoff,
+            max_backoff,
+            refusal_pause: Duration::from_secs(10),
+            start_pauses: &[],
+            awaited_outage: max_backoff,
+        }
     }
 }
 
@@ -131,6 +142,8 @@ pub(super) struct Machine<T, E> {
     setback: Option<Setback<E>>,
     /// The refusals whose pause has not ended. A secret that is put back is still refused.
     refusals: Vec<Setback<E>>,
+    /// the policy's `start_pauses` that no refusal has used yet
+    start_pauses: &'static [Duration],
     /// the time on the steady clock before which the refusal of a peer has no effect
     heeds_peers_at: Duration,
 }
@@ -143,6 +156,7 @@ impl<T: Clone, E: Clone + PartialEq> Machine<T, E> {
             requested: None,
             setback: None,
             refusals: Vec::new(),
+            start_pauses: policy.start_pauses,
             heeds_peers_at: Duration::ZERO,
         }
     }
@@ -237,6 +251,7 @@ impl<T: Clone, E: Clone + PartialEq> Machine<T, E> {
     fn on_issued(&mut self, now: Time, issued: Issued<T>) -> Option<Effect<E>> {
         let serial = self.held.as_ref().map_or(0, |held| held.serial + 1);
         self.held = Some(Held { issued, serial, arrived: now, is_doubted: false });
+        self.start_pauses = &[];
         self.setback.take().map(|_| Effect::ReportRecovery)
     }
 
@@ -250,7 +265,7 @@ impl<T: Clone, E: Clone + PartialEq> Machine<T, E> {
         let is_news = previous.as_ref().is_none_or(|previous| previous.failure != failure);
 
         let pause = match (&failure, &previous) {
-            (Failure::Refused(_), _) => self.policy.refusal_pause,
+            (Failure::Refused(_), _) => self.take_refusal_pause(),
             (Failure::Unavailable(_), None) => self.policy.first_backoff,
             (Failure::Unavailable(_), Some(previous)) => {
                 previous.pause.saturating_mul(2).min(self.policy.max_backoff)
@@ -274,6 +289,14 @@ impl<T: Clone, E: Clone + PartialEq> Machine<T, E> {
 
         self.setback = Some(setback);
         is_news.then_some(Effect::ReportFailure(failure))
+    }
+
+    fn take_refusal_pause(&mut self) -> Duration {
+        let Some((pause, later)) = self.start_pauses.split_first() else {
+            return self.policy.refusal_pause;
+        };
+        self.start_pauses = later;
+        *pause
     }
 
     fn on_peer_refused(&mut self, now: Time, serial: u64) {

@@ -95,7 +95,7 @@ fn each_event_costs_the_source_a_bounded_number_of_requests() {
     /// Its changes, its seconds, and for tickets and for tokens: the requests, and the seconds without a credential.
     type Story = (&'static [(u64, Change)], u64, [(usize, u64); 2]);
 
-    let stories: [Story; 16] = [
+    let stories: [Story; 19] = [
         (&[], 2000, [(3, 0), (3, 0)]),
         // The credential stays in use until it expires.
         (&[(1, SourceIsSilent)], 1000, [(10, 0), (10, 0)]),
@@ -105,6 +105,10 @@ fn each_event_costs_the_source_a_bounded_number_of_requests() {
         // The KDC sees the refused key at 800 s and at 2600 s.
         (&[(1, SourceWants(1))], 4000, [(3, 3000), (321, 3000)]),
         (&[(1, SourceWants(1)), (1100, SourceWants(0))], 3000, [(3, 1600), (34, 100)]),
+        // The keytab is ahead of the KDC at the start. The KDC sees the key at 0 s, 60 s, 360 s and 2160 s.
+        (&[(0, SourceWants(1)), (10, SourceWants(0))], 500, [(2, 60), (2, 10)]),
+        (&[(0, SourceWants(1)), (300, SourceWants(0))], 500, [(3, 360), (31, 300)]),
+        (&[(0, SourceWants(1))], 3000, [(4, 3000), (300, 3000)]),
         (&[(1, SourceWants(1)), (1105, SecretBecomes(1))], 1500, [(3, 105), (33, 105)]),
         (
             &[(1, SourceWants(2)), (801, SecretBecomes(1)), (802, SecretBecomes(0))],

@@ -43,24 +43,31 @@ impl Folders {
     }
 }
 
+/// Another image's transaction logs on an anonymous volume, which end the first start.
+pub(super) struct StrandedLogs {
+    pub(super) data: String,
+    pub(super) logs: String,
+    pub(super) advice: String,
+}
+
+/// Sets both folders. The server may only start if this returns `None`.
 pub(super) fn choose(
     settings: &mut Settings,
     host: &dyn Host,
     family: Family,
     notes: &mut Vec<String>,
-) -> Result<()> {
+) -> Result<Option<StrandedLogs>> {
     let chosen = choose_folders(settings, host, family, notes)?;
     refuse_unused_volume(&chosen, settings, host, family)?;
-    if settings.get("dataLogDir") != chosen.logs.as_deref() {
-        check_storage_of_logs(&chosen, host, notes)?;
-    }
+    let is_named = settings.get("dataLogDir") == chosen.logs.as_deref();
+    let stranded = if is_named { None } else { check_storage_of_logs(&chosen, host, notes) };
 
     match chosen.logs {
         Some(logs) => settings.set("dataLogDir", logs),
         None => settings.retain(|key| key != "dataLogDir"),
     }
     settings.set("dataDir", chosen.data);
-    Ok(())
+    Ok(stranded)
 }
 
 /// Ends the start if no variable names the data on an anonymous volume, and a first start would choose a volume of the user.
@@ -97,15 +104,19 @@ fn has_run(host: &dyn Host, data: &str) -> bool {
     host.exists(&format!("{data}/.why-history"))
 }
 
-/// Ends the first start on another image's data whose logs are on an anonymous volume. A later start only warns, because
+/// Finds logs on an anonymous volume. Only the first start gets them as a result. A later start gets a warning, because
 /// released images have accepted such data.
-fn check_storage_of_logs(chosen: &Folders, host: &dyn Host, notes: &mut Vec<String>) -> Result<()> {
+fn check_storage_of_logs(
+    chosen: &Folders,
+    host: &dyn Host,
+    notes: &mut Vec<String>,
+) -> Option<StrandedLogs> {
     let data = chosen.data.as_str();
     let logs = chosen.log_dir();
     // The server itself reports logs without snapshots, and logs in both folders.
     let is_movable = has_data(host, data) && !has_files(host, data, "log.");
     if !is_movable || !outlives_logs(host, data, logs) {
-        return Ok(());
+        return None;
     }
 
     // No server sees a partial copy, and a second run replaces no newer logs.
@@ -123,10 +134,10 @@ fn check_storage_of_logs(chosen: &Folders, host: &dyn Host, notes: &mut Vec<Stri
         shell_word(&script)
     );
     if !has_run(host, data) {
-        return refuse(advice);
+        return Some(StrandedLogs { data: data.to_owned(), logs: logs.to_owned(), advice });
     }
     notes.push(advice);
-    Ok(())
+    None
 }
 
 fn choose_folders(

@@ -3,7 +3,7 @@
 use proto_container::Variables;
 use proto_container::host::FakeHost;
 
-use super::mapping::{Place, Start, map};
+use super::mapping::{Outcome, Place, Start, map};
 
 /// A container of the image without further mounts.
 fn bare() -> FakeHost {
@@ -12,7 +12,10 @@ fn bare() -> FakeHost {
 }
 
 fn start(lines: &str, host: &FakeHost) -> Start {
-    map(Variables::from_lines(lines), host).unwrap()
+    match map(Variables::from_lines(lines), host).unwrap() {
+        Outcome::Start(start) => start,
+        Outcome::StrandedLogs(stranded) => panic!("{}", stranded.advice),
+    }
 }
 
 fn refusal(lines: &str, host: &FakeHost) -> String {
@@ -143,7 +146,11 @@ fn logs_on_an_anonymous_volume_end_only_the_first_start() {
         let snapshots =
             || bare().with_volume(data).with_file(&format!("{data}/version-2/snapshot.0"), "");
         let host = snapshots().with_file(&format!("{logs}/version-2/log.1"), "");
-        let sentence = refusal(lines, &host);
+        let Ok(Outcome::StrandedLogs(stranded)) = map(Variables::from_lines(lines), &host) else {
+            panic!("the logs in {logs} do not end the start");
+        };
+        assert_eq!([stranded.data, stranded.logs], [data, logs]);
+        let sentence = stranded.advice;
         assert!(sentence.contains(&format!("logs in {logs} are on an anonymous")), "{sentence}");
 
         let kept = format!("dataLogDir={logs}");

@@ -83,10 +83,19 @@ fn advice_brings_logs_of_the_former_image_to_the_volume_of_the_snapshots() {
     ask("released", "create /between");
     docker.shell("docker stop released");
 
-    // Apache's server keeps no history.
-    docker.shell(&format!("{start} --rm --entrypoint rm {image} /data/.why-history"));
+    // Apache's server writes none of these files.
+    let own_files = "/data/.why-history /data/version-2/pairing /datalog/version-2/pairing";
+    docker
+        .shell(&format!("{start} --rm --volumes-from former --entrypoint rm {image} {own_files}"));
     let refused = try_shell(&format!("{start} --name swapped --volumes-from former {image}"));
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+
+    // An owner who has not read the refusal runs `compose down` and `up`. The snapshots alone would be an outdated tree.
+    let without_logs = try_shell(&format!("{start} --rm {image}"));
+    assert!(!without_logs.status.success(), "{without_logs:?}");
+    let output = without_logs.stdout + &without_logs.stderr;
+    assert!(output.contains("Transactions that this server has logged are missing"), "{output}");
+
     let (_, command) = refused.stderr.trim().split_once("start the container again: ").unwrap();
     let command = command.replace("CONTAINER", "swapped").replace("IMAGE", image);
     assert_eq!(docker.shell(&command), "Moved\n");

@@ -133,6 +133,8 @@ pub(crate) struct Status {
     pub doctor: Option<Vec<Finding>>,
     /// False if the doctor could not get a server's configuration, and so may not have asked that server.
     pub has_all_files: bool,
+    /// True if the broker's port is open, and neither this user nor the owner's PC has credentials for it.
+    pub lacks_client: bool,
     pub zookeeper_page: Option<Page>,
     pub broker_page: Option<Page>,
     /// The files and folders that this user may not read.
@@ -169,6 +171,9 @@ impl Status {
             findings.retain(|finding| {
                 !finding.is_skipped_check(Rule::Rights) && !finding.is_skipped_check(Rule::MyId)
             });
+            if lacks_keys && self.lacks_client {
+                findings.push(describe_unasked_brokers());
+            }
         }
 
         // The broker's page is first, because it knows what an outage means for Kafka's clients.
@@ -196,10 +201,9 @@ impl Status {
         findings
     }
 
-    /// Without a page, nothing then shows that the cluster is sound.
+    /// Without the broker's page, nothing then shows that the brokers are sound.
     fn describe_no_doctor(&self) -> Finding {
-        let has_page = self.broker_page.is_some() || self.zookeeper_page.is_some();
-        let level = if has_page { Level::Warning } else { Level::Error };
+        let level = if self.broker_page.is_some() { Level::Warning } else { Level::Error };
         Finding {
             id: Some("doctor".into()),
             level: level.name().into(),
@@ -207,6 +211,17 @@ impl Status {
             command: Some("run there: sudo kafka-doctor.sh".into()),
             ..Finding::default()
         }
+    }
+}
+
+fn describe_unasked_brokers() -> Finding {
+    Finding {
+        id: Rule::Rights.doctor_id().map(Into::into),
+        level: Level::Warning.name().into(),
+        sentence: "the doctor has not asked the brokers, because it has no key or login for them"
+            .into(),
+        command: Some("run there: sudo kafka-doctor.sh".into()),
+        ..Finding::default()
     }
 }
 
@@ -259,6 +274,7 @@ mod tests {
             broker: ServerState::of_broker(Some(1), true),
             doctor,
             has_all_files: true,
+            lacks_client: false,
             zookeeper_page: None,
             broker_page: Some(Page { findings, ..Page::default() }),
             unread_paths: BTreeSet::new(),
@@ -283,6 +299,9 @@ mod tests {
             "warning the broker swaps [swap]",
         ];
         assert_eq!(status.describe()[3..], expected);
+
+        status.lacks_client = true;
+        assert!(status.describe().concat().contains("the doctor has not asked the brokers"));
     }
 
     #[test]
@@ -298,7 +317,7 @@ mod tests {
         let mut status = healthy_machine(None);
         assert!(status.describe().concat().contains("warning the doctor has given no result"));
 
-        status.broker_page = None;
+        status.zookeeper_page = status.broker_page.take();
         assert!(status.describe().concat().contains("error   the doctor has given no result"));
     }
 

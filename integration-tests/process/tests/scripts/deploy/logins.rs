@@ -50,6 +50,11 @@ fn assert_status_needs_no_root(pis: &Pis) {
     let roles = "zookeeper: standalone  kafka: broker 1, controller\n";
     let output = ask_status(pis, "--keys elsewhere").success();
     assert!(output.contains(roles) && output.contains("/opt/kafka/config/tls"), "{output}");
+    assert!(output.contains("the doctor has not asked the brokers"), "{output}");
+
+    // No page has a finding with this id, so the doctor uses the owner's key although the page answers.
+    pis.on(0, "kafka-topics.sh --zookeeper localhost:2181 --create --topic brief --replica-assignment 1 --config retention.ms=30");
+    wait_until("the finding", || ask_status(pis, "").stdout.contains("[retention]"));
 
     // A closed file changes no exit code, and stops none of the owner's scripts.
     let files = format!("{BROKER_FILE} /opt/zookeeper/conf/zoo.cfg");
@@ -74,8 +79,7 @@ fn assert_status_needs_no_root(pis: &Pis) {
     assert!(output.contains(roles) && output.contains(BROKER_FILE), "{output}");
     pis.on(0, &format!("chown root {BROKER_FILE}; chmod 644 {BROKER_FILE}"));
 
-    // No page has a finding with this id, so the doctor has asked the broker with that key.
-    pis.on(0, "kafka-topics.sh --zookeeper localhost:2181 --create --topic brief --replica-assignment 1 --config retention.ms=30");
+    // The doctor still asks the broker with that key.
     wait_until("the finding", || ask_status(pis, "").stdout.contains("[retention]"));
 
     pis.on(

@@ -74,9 +74,8 @@ pub(crate) fn report(limit: Duration, owners_key: Option<&str>) -> Result<Vec<St
     let listener = broker.find_open_listener();
     let client = listener.as_ref().and_then(|open| broker.find_client(open, owners_key));
     let has_tls_only = listener.as_ref().is_some_and(|open| open.protocol == "SSL");
-    let needs_key = has_tls_only && client.is_none() && owners_key.is_none();
-    let early_page = if needs_key { broker.fetch_page(deadline) } else { None };
-    if needs_key && early_page.is_none() {
+    // The broker's page is no substitute for the key, because only the doctor tries the ports and compares the settings.
+    if has_tls_only && client.is_none() && owners_key.is_none() {
         return Ok(vec![NEEDS_KEY.into()]);
     }
 
@@ -84,7 +83,7 @@ pub(crate) fn report(limit: Duration, owners_key: Option<&str>) -> Result<Vec<St
     let status = thread::scope(|scope| {
         let zookeeper_state = scope.spawn(|| zookeeper.ask_zookeeper());
         let zookeeper_page = scope.spawn(|| zookeeper.fetch_page(deadline));
-        let broker_page = scope.spawn(|| early_page.or_else(|| broker.fetch_page(deadline)));
+        let broker_page = scope.spawn(|| broker.fetch_page(deadline));
         let broker_state =
             scope.spawn(|| Some(broker.ask_broker(listener.as_ref()?, client.as_ref()?)));
         let way_in = listener.as_ref().zip(client.as_ref());
@@ -102,6 +101,7 @@ pub(crate) fn report(limit: Duration, owners_key: Option<&str>) -> Result<Vec<St
             broker: broker_state,
             doctor,
             has_all_files: zookeeper.settings.is_some() && broker.settings.is_some(),
+            lacks_client: listener.is_some() && client.is_none(),
             zookeeper_page: zookeeper_page.join().unwrap_or_default(),
             broker_page,
             unread_paths: [zookeeper.list_unread(), broker.list_unread()]

@@ -74,7 +74,7 @@ pub use facade::VERSION_DIR;
 pub use facade::{Store, StoreConfig};
 pub use lock::FolderLock;
 pub use orders::{Job, JobRunner, Loaded, SyncedLog, Worker};
-pub use pairing::{PAIRING, record_existing_logs};
+pub use pairing::PAIRING;
 pub use real::RealDisk;
 pub use recover::{Recovered, Replay};
 pub use restoring::DatabaseSettings;

@@ -279,27 +279,6 @@ impl Pairing {
     }
 }
 
-/// Records in the folder of another program's snapshots that they have logs, so that no later start takes them for the whole history.
-/// Does nothing if `log_dir` has no log, or if a server of ours has paired one of the folders.
-pub fn record_existing_logs(
-    disk: &dyn Disk,
-    log_dir: &Path,
-    snap_dir: &Path,
-    id: i64,
-) -> Result<(), StoreError> {
-    let logs = disk.list(log_dir).map_err(StoreError::io("list", log_dir))?;
-    let is_paired =
-        PairingFile::read(disk, snap_dir)?.is_some() || PairingFile::read(disk, log_dir)?.is_some();
-    if is_paired || newest(&logs, LOG) == Zxid::NONE {
-        return Ok(());
-    }
-
-    // The other program may run again, and cut or purge files. The lowest bounds hold then too.
-    let file =
-        PairingFile { id, snapshot: Zxid::ZERO, log: Zxid::ZERO, end: Zxid::ZERO, former_id: None };
-    replace_small(disk, snap_dir, PAIRING, file.text().as_bytes())
-}
-
 /// Fails if the logs belong to another folder of snapshots.
 pub(super) fn check_ids(
     disk: &dyn Disk,

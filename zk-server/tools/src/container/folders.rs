@@ -43,31 +43,24 @@ impl Folders {
     }
 }
 
-/// Another image's transaction logs on an anonymous volume, which end the first start.
-pub(super) struct StrandedLogs {
-    pub(super) data: String,
-    pub(super) logs: String,
-    pub(super) advice: String,
-}
-
-/// Sets both folders. The server may only start if this returns `None`.
 pub(super) fn choose(
     settings: &mut Settings,
     host: &dyn Host,
     family: Family,
     notes: &mut Vec<String>,
-) -> Result<Option<StrandedLogs>> {
+) -> Result<()> {
     let chosen = choose_folders(settings, host, family, notes)?;
     refuse_unused_volume(&chosen, settings, host, family)?;
-    let is_named = settings.get("dataLogDir") == chosen.logs.as_deref();
-    let stranded = if is_named { None } else { check_storage_of_logs(&chosen, host, notes) };
+    if settings.get("dataLogDir") != chosen.logs.as_deref() {
+        notes.extend(describe_logs_at_risk(&chosen, host));
+    }
 
     match chosen.logs {
         Some(logs) => settings.set("dataLogDir", logs),
         None => settings.retain(|key| key != "dataLogDir"),
     }
     settings.set("dataDir", chosen.data);
-    Ok(stranded)
+    Ok(())
 }
 
 /// Ends the start if no variable names the data on an anonymous volume, and a first start would choose a volume of the user.
@@ -104,13 +97,11 @@ fn has_run(host: &dyn Host, data: &str) -> bool {
     host.exists(&format!("{data}/.why-history"))
 }
 
-/// Finds logs on an anonymous volume. Only the first start gets them as a result. A later start gets a warning, because
-/// released images have accepted such data.
-fn check_storage_of_logs(
-    chosen: &Folders,
-    host: &dyn Host,
-    notes: &mut Vec<String>,
-) -> Option<StrandedLogs> {
+/// Returns a warning if another image has left its logs on an anonymous volume.
+///
+/// The start is not refused, because owners answer a refusal with `compose down`, which loses those logs. A server that has started
+/// has paired its folders, and so notices that loss.
+fn describe_logs_at_risk(chosen: &Folders, host: &dyn Host) -> Option<String> {
     let data = chosen.data.as_str();
     let logs = chosen.log_dir();
     // The server itself reports logs without snapshots, and logs in both folders.
@@ -126,18 +117,13 @@ fn check_storage_of_logs(
          mv copied/log.* version-2 && rmdir copied && sync && mv {from} {from}.moved && sync && echo Moved",
         data = shell_word(data)
     );
-    let advice = format!(
+    Some(format!(
         "Do not run `compose down` or remove this container yet. The transaction logs in {logs} are on an anonymous volume, which \
          that leaves behind, and the snapshots in {data} lack the latest changes. To move the logs to your volume, stop this \
          container and run the following command with its name and its image. When that has printed Moved, start the container \
          again: docker run --rm --user 0 --volumes-from CONTAINER --entrypoint sh IMAGE -c {}",
         shell_word(&script)
-    );
-    if !has_run(host, data) {
-        return Some(StrandedLogs { data: data.to_owned(), logs: logs.to_owned(), advice });
-    }
-    notes.push(advice);
-    None
+    ))
 }
 
 fn choose_folders(

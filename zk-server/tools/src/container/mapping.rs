@@ -3,14 +3,7 @@
 use proto::java::properties::Properties;
 use proto_container::{Host, Plan, Refusal, Result, Settings, Variables, refuse};
 
-use super::folders::StrandedLogs;
 use super::{CONFIG_DIR, folders, keys, security};
-
-pub(super) enum Outcome {
-    Start(Start),
-    /// The start is refused, after the driver has recorded that these logs exist.
-    StrandedLogs(StrandedLogs),
-}
 
 pub(super) struct Start {
     /// The first data folder is `dataDir`.
@@ -53,7 +46,7 @@ impl Family {
     }
 }
 
-pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Outcome> {
+pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
     variables.read_secret_files(host)?;
     let given_id = read_id(&variables)?;
     let id = given_id.unwrap_or(1);
@@ -74,12 +67,7 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Outcome> 
         }
         None => {
             settings = keys::read(&variables, &mut plan.notes)?;
-            let family = Family::find(&variables);
-            set_defaults(&variables, family, id, &mut settings);
-            if let Some(stranded) = folders::choose(&mut settings, host, family, &mut plan.notes)? {
-                return Ok(Outcome::StrandedLogs(stranded));
-            }
-            add_files(&variables, host, &mut settings, &mut plan)?
+            add_files(&variables, host, id, &mut settings, &mut plan)?
         }
     };
 
@@ -98,7 +86,7 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Outcome> 
             plan.notes.push(note);
         }
     }
-    Ok(Outcome::Start(Start { plan, place, id }))
+    Ok(Start { plan, place, id })
 }
 
 /// Debezium's image adds the members to a mounted file, and has a volume for the logs that it names.
@@ -186,9 +174,13 @@ fn find_mounted_folder(variables: &Variables, host: &dyn Host) -> Option<String>
 fn add_files(
     variables: &Variables,
     host: &dyn Host,
+    id: u64,
     settings: &mut Settings,
     plan: &mut Plan,
 ) -> Result<Place> {
+    let family = Family::find(variables);
+    set_defaults(variables, family, id, settings);
+    folders::choose(settings, host, family, &mut plan.notes)?;
     if variables.is_on("ZOO_ENABLE_PROMETHEUS_METRICS")? {
         let provider = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
         settings.set_default("metricsProvider.className", provider);

@@ -9,16 +9,12 @@ mod security;
 mod tests;
 
 use std::convert::Infallible;
-use std::hash::{BuildHasher, RandomState};
-use std::path::Path;
 use std::process::{Command, ExitCode};
 
 use proto_container::driver::{self, Container};
-use proto_container::{Host, Plan, Refusal, Result};
-use zk_service::store::{RealDisk, VERSION_DIR, record_existing_logs};
+use proto_container::{Host, Result};
 
-use folders::StrandedLogs;
-use mapping::{Outcome, Place, Start};
+use mapping::{Place, Start};
 
 /// Every container can write to `/dev/shm`, and passwords there reach no disk.
 const CONFIG_DIR: &str = "/dev/shm/zookeeper";
@@ -50,33 +46,10 @@ fn run(arguments: &[String]) -> Result<Infallible> {
     process.args(&command[1..]);
     if is_server {
         let host = Container::inspect();
-        match mapping::map(driver::read_variables(), &host)? {
-            Outcome::Start(start) => prepare(start, &host)?,
-            Outcome::StrandedLogs(stranded) => return Err(refuse_stranded_logs(stranded, &host)),
-        }
+        prepare(mapping::map(driver::read_variables(), &host)?, &host)?;
         process.env("ZOOCFGDIR", CONFIG_DIR);
     }
     Err(driver::exec(&mut process))
-}
-
-/// An owner may answer the refusal with `compose down` before reading it. The next container then lacks the logs, and its server must
-/// know that they have existed. Otherwise it would serve the last snapshot as the whole tree.
-fn refuse_stranded_logs(stranded: StrandedLogs, host: &dyn Host) -> Refusal {
-    let mut plan = Plan::default();
-    plan.add_data_folder(host, &stranded.data);
-    // A folder that stays closed fails below, and the advice matters more than that failure.
-    let _ = driver::prepare_folders(&mut plan, CONFIG_DIR, VERSION_DIR);
-    for note in &plan.notes {
-        driver::print_note(note);
-    }
-
-    let log_dir = Path::new(&stranded.logs).join(VERSION_DIR);
-    let snap_dir = Path::new(&stranded.data).join(VERSION_DIR);
-    let id = RandomState::new().hash_one(()) as i64;
-    if let Err(error) = record_existing_logs(&RealDisk, &log_dir, &snap_dir, id) {
-        driver::print_note(&format!("A later start cannot notice if the logs are lost: {error}"));
-    }
-    Refusal(stranded.advice)
 }
 
 fn prepare(mut start: Start, host: &dyn Host) -> Result<()> {

@@ -3,7 +3,7 @@
 use proto_container::Variables;
 use proto_container::host::FakeHost;
 
-use super::mapping::{Outcome, Place, Start, map};
+use super::mapping::{Place, Start, map};
 
 /// A container of the image without further mounts.
 fn bare() -> FakeHost {
@@ -12,10 +12,7 @@ fn bare() -> FakeHost {
 }
 
 fn start(lines: &str, host: &FakeHost) -> Start {
-    match map(Variables::from_lines(lines), host).unwrap() {
-        Outcome::Start(start) => start,
-        Outcome::StrandedLogs(stranded) => panic!("{}", stranded.advice),
-    }
+    map(Variables::from_lines(lines), host).unwrap()
 }
 
 fn refusal(lines: &str, host: &FakeHost) -> String {
@@ -139,25 +136,21 @@ fn existing_logs_are_found() {
 }
 
 #[test]
-fn logs_on_an_anonymous_volume_end_only_the_first_start() {
+fn logs_on_an_anonymous_volume_get_a_warning_at_each_start() {
     let confluent =
         ("ZOOKEEPER_CLIENT_PORT=1", "/var/lib/zookeeper/data", "/var/lib/zookeeper/log");
     for (lines, data, logs) in [("ZOO_MY_ID=1", "/data", "/datalog"), confluent] {
         let snapshots =
             || bare().with_volume(data).with_file(&format!("{data}/version-2/snapshot.0"), "");
         let host = snapshots().with_file(&format!("{logs}/version-2/log.1"), "");
-        let Ok(Outcome::StrandedLogs(stranded)) = map(Variables::from_lines(lines), &host) else {
-            panic!("the logs in {logs} do not end the start");
+        let warning = format!("logs in {logs} are on an anonymous");
+        let warns = |lines: &str, host: &FakeHost| {
+            assert_file(lines, host, &format!("dataLogDir={logs}"));
+            start(lines, host).plan.notes.concat().contains(&warning)
         };
-        assert_eq!([stranded.data, stranded.logs], [data, logs]);
-        let sentence = stranded.advice;
-        assert!(sentence.contains(&format!("logs in {logs} are on an anonymous")), "{sentence}");
-
-        let kept = format!("dataLogDir={logs}");
-        assert_file(&format!("{lines}\nZOO_DATA_LOG_DIR={logs}"), &host, &kept);
-        let restarted = host.with_file(&format!("{data}/.why-history"), "");
-        assert_file(lines, &restarted, &kept);
-        assert!(start(lines, &restarted).plan.notes.contains(&sentence));
+        assert!(warns(lines, &host));
+        assert!(!warns(&format!("{lines}\nZOO_DATA_LOG_DIR={logs}"), &host));
+        assert!(warns(lines, &host.with_file(&format!("{data}/.why-history"), "")));
 
         // The former server has created its folder, and has had no write.
         let unused = snapshots().with_file(&format!("{logs}/version-2"), "");

@@ -78,25 +78,23 @@ fn advice_brings_logs_of_the_former_image_to_the_volume_of_the_snapshots() {
     ask("former", "create /before");
     docker.shell("docker stop former");
 
-    // A container that a released image has started keeps starting.
-    docker.shell(&format!("{start} --detach --name released --volumes-from former {image}"));
-    ask("released", "create /between");
-    docker.shell("docker stop released");
-
     // Apache's server writes none of these files.
     let own_files = "/data/.why-history /data/version-2/pairing /datalog/version-2/pairing";
     docker
         .shell(&format!("{start} --rm --volumes-from former --entrypoint rm {image} {own_files}"));
-    let refused = try_shell(&format!("{start} --name swapped --volumes-from former {image}"));
-    assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+    docker.shell(&format!("{start} --detach --name swapped --volumes-from former {image}"));
+    ask("swapped", "create /between");
+    docker.shell("docker stop swapped");
 
-    // An owner who has not read the refusal runs `compose down` and `up`. The snapshots alone would be an outdated tree.
-    let without_logs = try_shell(&format!("{start} --rm {image}"));
+    // An owner who has not read the warning runs `compose down` and `up`. The snapshots alone would be an outdated tree.
+    let without_logs = try_shell(&format!("{start} --rm {image} 2>&1"));
+    let missing = "Transactions that this server has logged are missing";
     assert!(!without_logs.status.success(), "{without_logs:?}");
-    let output = without_logs.stdout + &without_logs.stderr;
-    assert!(output.contains("Transactions that this server has logged are missing"), "{output}");
+    assert!(without_logs.stdout.contains(missing), "{without_logs:?}");
 
-    let (_, command) = refused.stderr.trim().split_once("start the container again: ").unwrap();
+    let log = docker.shell("docker logs swapped 2>&1");
+    let (_, advice) = log.split_once("start the container again: ").unwrap();
+    let command = advice.lines().next().unwrap();
     let command = command.replace("CONTAINER", "swapped").replace("IMAGE", image);
     assert_eq!(docker.shell(&command), "Moved\n");
 

@@ -88,31 +88,6 @@ fn mount(dir: &Path, image: &Image) -> Image {
 }
 
 #[test]
-fn recorded_logs_of_another_program_are_required() {
-    let machine = Machine::new();
-    let [logs, data] = [&machine.logs, &machine.data].map(|dir| dir.join("version-2"));
-    let record_logs = || record_existing_logs(&RealDisk, &logs, &data, 77).unwrap();
-    let own_files = copy(&machine.data);
-    record_logs();
-    assert_eq!(copy(&machine.data), own_files);
-
-    // Apache's server writes no such files.
-    for dir in [&logs, &data] {
-        fs::remove_file(dir.join(PAIRING)).unwrap();
-    }
-    let former_logs = mount(&machine.logs, &Image::new());
-    record_logs();
-    assert!(!data.join(PAIRING).exists());
-
-    mount(&machine.logs, &former_logs);
-    record_logs();
-    mount(&machine.logs, &Image::new());
-    machine.assert_refused(Mismatch::MissingLogs);
-    mount(&machine.logs, &former_logs);
-    assert_eq!(machine.start().unwrap(), 3);
-}
-
-#[test]
 fn wrong_disk_is_refused_until_the_right_one_returns() {
     let (machine, other) = (Machine::new(), Machine::new());
     let (old_data, old_logs) = (copy(&machine.data), copy(&machine.logs));

@@ -44,7 +44,7 @@ impl Policy {
     /// A KDC counts wrong keys, usually for 30 minutes, and locks the account after a few.
     ///
     /// A server whose first key is refused cannot serve, and the KDC may only lack a key that is on its way. Java's server ends then, and
-    /// its next start asks again. Ours asks twice more, which is too seldom to lock an account.
+    /// its next start asks again. Ours asks twice more, so one process stays below a KDC's limit of five wrong keys.
     pub(crate) const FOR_TICKETS: Self = Self {
         first_backoff: Duration::from_secs(1),
         max_backoff: Duration::from_secs(5),

@@ -120,7 +120,7 @@ impl Source for Keytab {
     type Error = KerberosError;
 
     const AFTER_REFUSAL: &'static str = "to keep the account from being locked, this key is tried again only when the \
-        keytab changes, after a restart, or after 30 minutes. A server without its first ticket also tries it after 1 and 6 minutes";
+        keytab changes, after a restart, or after 30 minutes. A server that runs without its first ticket also tries it after 1 and 6 minutes";
 
     fn name(&self) -> String {
         format!("a ticket of {} with the keytab {}", self.principal, self.path)

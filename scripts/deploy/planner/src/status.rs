@@ -180,6 +180,11 @@ impl Status {
         if lacks_keys || !self.has_all_files || self.doctor.is_none() {
             let [of_broker, of_zookeeper] = [&self.broker_page, &self.zookeeper_page]
                 .map(|page| page.as_ref().map(|page| page.findings.as_slice()).unwrap_or_default());
+
+            // A doctor that cannot ask ZooKeeper describes only a part of the outage that the page describes.
+            if of_broker.iter().any(|finding| finding.cause.is_some() && finding.is_error()) {
+                findings.retain(|finding| finding.cause.is_none());
+            }
             findings.extend_from_slice(of_broker);
 
             // Both pages describe an outage, each in its own words.
@@ -302,6 +307,24 @@ mod tests {
 
         status.lacks_client = true;
         assert!(status.describe().concat().contains("the doctor has not asked the brokers"));
+    }
+
+    #[test]
+    fn outage_is_described_once() {
+        let outage = |id: &str, level: &str| {
+            let cause = Cause { id: id.into(), sentence: id.into(), recovery: String::new() };
+            Finding { cause: Some(cause), ..finding(id, level, id) }
+        };
+        let skipped = finding("rights", "warning", "not asked: localhost:2281 needs a key");
+        let mut status = healthy_machine(Some(vec![skipped, outage("of-doctor", "error")]));
+
+        for (level, keeps_doctors) in [("error", false), ("warning", true)] {
+            let findings = vec![outage("of-page", level)];
+            status.broker_page = Some(Page { findings, ..Page::default() });
+            let verdict = status.describe().concat();
+            assert!(verdict.contains("of-page"), "{verdict}");
+            assert_eq!(verdict.contains("of-doctor"), keeps_doctors, "{verdict}");
+        }
     }
 
     #[test]

@@ -40,6 +40,7 @@ ask_machine() ( # number
   call "$n" print_status $((ssh_deadline - SECONDS - 2)) > "$file" || true
   grep -qx needs-key "$file" || exit 0
   print_owners_key | call_with_input "$n" print_status $((ssh_deadline - SECONDS - 2)) with-key > "$file" || true
+  ! grep -q '^kafka not asked: ' "$file" || : > "$work/key-has-failed"
 )
 
 # Lets ssh ask for its password, or about a new host key. Fails if that is not what the machine has needed.
@@ -125,5 +126,9 @@ report_status() {
     heading "The doctor has no verdict, because not all servers have answered"
   fi
   print_unread_files
+  if [ -e "$work/key-has-failed" ]; then
+    say "Note: The script has used $keys/client/client.pem and $keys/authority.pem, which may have expired or belong to another cluster."
+    say "Note: To check the brokers without these files, run on a machine: sudo kafka-doctor.sh"
+  fi
   [[ $all_serve = yes && $(printf '\n%s' "${findings[@]}") != *$'\n'error* ]]
 }

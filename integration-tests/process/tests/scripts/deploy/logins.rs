@@ -2,7 +2,7 @@
 
 use harness::proc::{Finished, run, wait_until};
 
-use super::pis::{NAMES, Pis};
+use super::pis::{NAMES, Pis, shell};
 use super::{BROKER_FILE, PIDS};
 
 const MACHINE: &str = NAMES[0];
@@ -55,6 +55,16 @@ fn assert_status_needs_no_root(pis: &Pis) {
     // No page has a finding with this id, so the doctor uses the owner's key although the page answers.
     pis.on(0, "kafka-topics.sh --zookeeper localhost:2181 --create --topic brief --replica-assignment 1 --config retention.ms=30");
     wait_until("the finding", || ask_status(pis, "").stdout.contains("[retention]"));
+
+    // The doctor's advice names its own option, so the script names the files behind it.
+    shell(
+        "mkdir -p foreign/client; cd foreign
+         openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=other -keyout key -out authority.pem
+         cat key authority.pem > client/client.pem",
+        &pis.path(""),
+    );
+    let refused = ask_status(pis, "--keys foreign");
+    assert!(!refused.status.success() && refused.stdout.contains("foreign/client/client.pem"));
 
     // A closed file changes no exit code, and stops none of the owner's scripts.
     let files = format!("{BROKER_FILE} /opt/zookeeper/conf/zoo.cfg");

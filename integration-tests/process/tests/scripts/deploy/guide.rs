@@ -483,7 +483,8 @@ fn owner_of_a_founded_cluster_stops_it_starts_it_and_asks_for_its_status() {
     let mut reader = Reader::new(pis, Path::new("/usr/bin/python3"), Origin::Founded);
     reader.run(&read_blocks("docs/guide/start.md")[0]);
 
-    let describe_files = "find /opt /etc/sudoers.d /var/lib/zookeeper-kafka /var/lib/deploy-planner* \
+    // The machines see the host's other folders in /opt, where the containerd of another test creates one.
+    let describe_files = "find /opt/zookeeper* /opt/kafka* /etc/sudoers.d /var/lib/zookeeper-kafka /var/lib/deploy-planner* \
         -name '*_data' -prune -o -name logs -prune -o -printf '%p %m %u %C@\\n' 2> /dev/null || true";
     let files = reader.pis.on_each(describe_files);
     let output = reader.assert_roles_are_shown(0);

@@ -110,7 +110,7 @@ fn describe_logs_at_risk(chosen: &Folders, host: &dyn Host) -> Option<String> {
         return None;
     }
 
-    // No server sees a partial copy, and a second run replaces no newer logs.
+    // No server sees a partial copy, and a second run replaces no newer logs. A running server would keep appending to the former log.
     let from = shell_word(&format!("{logs}/version-2")).to_string();
     let script = format!(
         "cd {data} && ! ls version-2 | grep ^log && mkdir -p copied && cp -a {from}/log.* copied && sync && \
@@ -119,9 +119,9 @@ fn describe_logs_at_risk(chosen: &Folders, host: &dyn Host) -> Option<String> {
     );
     Some(format!(
         "Do not run `compose down` or remove this container yet. The transaction logs in {logs} are on an anonymous volume, which \
-         that leaves behind, and the snapshots in {data} lack the latest changes. To move the logs to your volume, stop this \
-         container and run the following command with its name and its image. When that has printed Moved, start the container \
-         again: docker run --rm --user 0 --volumes-from CONTAINER --entrypoint sh IMAGE -c {}",
+         that leaves behind, and the snapshots in {data} lack the latest changes. To move the logs to your volume, run the \
+         following command with this container's name and its image. When that has printed Moved, start the container \
+         again: docker stop CONTAINER > /dev/null && docker run --rm --user 0 --volumes-from CONTAINER --entrypoint sh IMAGE -c {}",
         shell_word(&script)
     ))
 }

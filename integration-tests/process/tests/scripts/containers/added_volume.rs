@@ -92,11 +92,15 @@ fn advice_brings_logs_of_the_former_image_to_the_volume_of_the_snapshots() {
     assert!(!without_logs.status.success(), "{without_logs:?}");
     assert!(without_logs.stdout.contains(missing), "{without_logs:?}");
 
+    // The owner copies the command from the log of a server that runs.
+    docker.shell("docker start swapped");
+    ask("swapped", "stat /between");
     let log = docker.shell("docker logs swapped 2>&1");
     let (_, advice) = log.split_once("start the container again: ").unwrap();
     let command = advice.lines().next().unwrap();
     let command = command.replace("CONTAINER", "swapped").replace("IMAGE", image);
     assert_eq!(docker.shell(&command), "Moved\n");
+    assert_eq!(docker.shell("docker inspect --format '{{.State.Running}}' swapped"), "false\n");
 
     docker.shell("docker start swapped");
     ask("swapped", "create /after");

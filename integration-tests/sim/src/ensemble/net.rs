@@ -340,9 +340,7 @@ impl World {
         self.look_at_packet(server, &packet);
         self.reached(Point::Sent(packet.kind), server);
         if let Some((number, end)) = self.servers[server].link(id) {
-            if let Some(link) = self.links.get(&number) {
-                self.note_sync_target_of_twin(server, link.ends[1 - end].server, packet.kind);
-            }
+            self.note_sync_target(server, (number, end), packet.kind);
             self.transmit(number, 1 - end, Message::Packet(packet));
         }
     }

@@ -59,7 +59,7 @@ impl World {
                 }
                 PeerEvent::Zab(zab::Event::Synchronizing { server, leader_zxid, .. }) => {
                     self.note_synchronizing(index, server);
-                    self.note_sync_target(server, leader_zxid.0);
+                    self.note_offered_target(server, leader_zxid.0);
                 }
                 PeerEvent::Abandoned { reason, .. } => {
                     self.coverage.happened("role abandoned");

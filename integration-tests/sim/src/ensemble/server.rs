@@ -60,6 +60,8 @@ pub struct Server {
     pub half_closed: Vec<(u64, usize)>,
     /// the end of the history that its leader has last begun to send it
     pub sync_target: i64,
+    /// the end of the history that a master has last chosen for a link with its id
+    pub offered_target: i64,
     /// ends of its history before and after each SNAP: what is between them is in no log here
     pub received: Vec<(i64, i64)>,
     /// the files have been damaged
@@ -146,6 +148,7 @@ impl Server {
             wall_offset_ms: 0,
             half_closed: Vec::new(),
             sync_target: 0,
+            offered_target: 0,
             received: Vec::new(),
             damaged: false,
             refills: false,

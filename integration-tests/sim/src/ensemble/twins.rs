@@ -11,6 +11,7 @@ use zk_service::ids::ServerId;
 
 use super::accidents::{DATA_DIR, Step};
 use super::faults::Kind;
+use super::net::End;
 use super::plan::{MS, SECOND};
 use super::scenarios::{Scenario, TRUNC, often, uncommitted_tails};
 use super::server::index_of;
@@ -86,24 +87,34 @@ impl World {
         sender.filter(|&index| self.servers[index].live.is_some()).unwrap_or(index_of(to))
     }
 
-    /// Notes the end of the history that a learner is being sent, if its id names one machine.
-    pub(super) fn note_sync_target(&mut self, learner: ServerId, zxid: i64) {
-        if self.has_twin(learner) {
-            return;
-        }
+    /// Notes the end of the history that a master has chosen for an id. Only the first packet shows which link gets that history.
+    pub(super) fn note_offered_target(&mut self, learner: ServerId, zxid: i64) {
         if let Some(server) = self.servers.get_mut(index_of(learner)) {
-            server.sync_target = self.facts.real(zxid);
+            server.offered_target = self.facts.real(zxid);
         }
     }
 
-    /// Notes the same for a twin, which only the link can tell from the other one.
-    pub(super) fn note_sync_target_of_twin(&mut self, master: usize, to: usize, kind: PacketType) {
+    /// Notes the end of the history that a learner is being sent, if this packet begins one.
+    pub(super) fn note_sync_target(&mut self, master: usize, link: (u64, usize), kind: PacketType) {
         let begins_sync = matches!(kind, PacketType::Diff | PacketType::Trunc | PacketType::Snap);
-        if !begins_sync || !self.has_twin(self.servers[to].myid) {
+        if !begins_sync {
             return;
         }
-        let db = self.servers[master].live.as_ref().and_then(|live| live.peer.database());
-        let zxid = db.map_or(0, |db| db.last_zxid().0);
-        self.servers[to].sync_target = self.facts.real(zxid);
+        let (number, own_end) = link;
+        let Some(link) = self.links.get(&number) else { return };
+
+        // A master keeps the former links of an id, and may begin to synchronize one that its learner has left.
+        let End { server: to, life, open, .. } = link.ends[1 - own_end];
+        if !open || life != self.servers[to].life {
+            return;
+        }
+
+        // The id of twins does not say for which of them the history was chosen.
+        self.servers[to].sync_target = if self.has_twin(self.servers[to].myid) {
+            let db = self.servers[master].live.as_ref().and_then(|live| live.peer.database());
+            self.facts.real(db.map_or(0, |db| db.last_zxid().0))
+        } else {
+            self.servers[to].offered_target
+        };
     }
 }

@@ -277,6 +277,14 @@ fn disk_that_returns_just_after_an_election_is_an_expected_failure() {
     assert_eq!(failure.property, "SurvivorsStay", "{failure}");
 }
 
+/// A batch with a tombstone and two later ones lose their answers. The next leader compacts them and is killed, all before the retry.
+/// The delete horizon has replaced the first timestamp of the original, so the search takes it for another producer's batch.
+#[test]
+fn retry_of_a_compacted_tombstone_is_an_expected_failure() {
+    let failure = World::new(Plan::random(1_799_425_061_439)).run().expect_err("a known limit");
+    assert_eq!(failure.property, "ClientsContinue", "{failure}");
+}
+
 /// Every event of a run, as it is printed, in other processes.
 #[test]
 fn the_same_seed_is_the_same_run_to_the_byte() {

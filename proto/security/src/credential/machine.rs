@@ -6,6 +6,8 @@ use std::time::Duration;
 pub(crate) const PEER_REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Time between the arrival of a credential and the next request, whatever its lifetime is.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// Age below which a credential is not replaced for the sake of its policy's `reserve`.
+const MIN_EARLY_REFRESH_AGE: Duration = Duration::from_secs(5 * 60);
 /// Time between two ticks after a failure. Each tick can bring a new secret.
 const FAILING_TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two ticks otherwise. Each tick can bring a wall clock that has jumped.
@@ -36,6 +38,8 @@ pub(crate) struct Policy {
     refusal_pause: Duration,
     /// the shorter pauses after the first refusals of a process that has never had a credential
     start_pauses: &'static [Duration],
+    /// time that a credential has left at its refresh, if it lives long enough
+    reserve: Duration,
     /// length of an outage during which a login without a credential waits for the next attempt
     awaited_outage: Duration,
 }
@@ -45,11 +49,14 @@ impl Policy {
     ///
     /// A server whose first key is refused cannot serve, and the KDC may only lack a key that is on its way. Java's server ends then, and
     /// its next start asks again. Ours asks twice more, so one process stays below a KDC's limit of five wrong keys.
+    ///
+    /// A refresh can meet such a KDC too. The reserve lets the ticket outlast the pause and the request after it.
     pub(crate) const FOR_TICKETS: Self = Self {
         first_backoff: Duration::from_secs(1),
         max_backoff: Duration::from_secs(5),
         refusal_pause: Duration::from_secs(30 * 60),
         start_pauses: &[Duration::from_secs(60), Duration::from_secs(5 * 60)],
+        reserve: Duration::from_secs(32 * 60),
         awaited_outage: Duration::ZERO,
     };
 
@@ -60,8 +67,19 @@ impl Policy {
             max_backoff,
             refusal_pause: Duration::from_secs(10),
             start_pauses: &[],
+            reserve: Duration::ZERO,
             awaited_outage: max_backoff,
         }
+    }
+
+    /// The age at which a credential is replaced.
+    fn refresh_age<T>(&self, issued: &Issued<T>) -> Duration {
+        let usual = issued.refresh_after.saturating_add(issued.jitter).min(issued.lifetime);
+        let latest = issued.lifetime.saturating_sub(self.reserve);
+        if latest < MIN_EARLY_REFRESH_AGE {
+            return usual;
+        }
+        usual.min(latest.saturating_sub(issued.jitter))
     }
 }
 
@@ -73,6 +91,8 @@ pub(crate) struct Issued<T> {
     pub(crate) value: T,
     pub(crate) lifetime: Duration,
     pub(crate) refresh_after: Duration,
+    /// random time that keeps apart the refreshes of servers that have started together
+    pub(crate) jitter: Duration,
 }
 
 /// A request that has brought no credential.
@@ -217,8 +237,8 @@ impl<T: Clone, E: Clone + PartialEq> Machine<T, E> {
         let Some(held) = &self.held else {
             return Duration::ZERO;
         };
-        let Issued { lifetime, refresh_after, .. } = held.issued;
-        let age = if held.is_doubted { Duration::ZERO } else { refresh_after.min(lifetime) };
+        let age =
+            if held.is_doubted { Duration::ZERO } else { self.policy.refresh_age(&held.issued) };
         age.max(MIN_REFRESH_INTERVAL).saturating_sub(now.since(held.arrived))
     }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 use super::machine::*;
 
 const LIFETIME_S: u64 = 1000;
-const REFRESH_S: u64 = 800;
 /// Time after which a request to a silent source ends.
 const TIMEOUT_S: u64 = 20;
 
@@ -31,8 +30,15 @@ struct Counts {
     seconds_without: u64,
 }
 
+/// Returns a credential that is due after 80 % of its life.
+fn issue(lifetime_s: u64, jitter_s: u64) -> Issued<()> {
+    let lifetime = Duration::from_secs(lifetime_s);
+    let jitter = Duration::from_secs(jitter_s);
+    Issued { value: (), lifetime, refresh_after: lifetime * 4 / 5, jitter }
+}
+
 /// Runs one login in each second, after the owner's own work.
-fn run(policy: Policy, changes: &[(u64, Change)], seconds: u64) -> Counts {
+fn run(policy: Policy, lifetime_s: u64, changes: &[(u64, Change)], seconds: u64) -> Counts {
     use Change::*;
 
     let mut machine = Machine::<(), &str>::new(policy);
@@ -59,13 +65,11 @@ fn run(policy: Policy, changes: &[(u64, Change)], seconds: u64) -> Counts {
 
         if let Some(Effect::Request) = machine.handle(now, Event::Tick([secret; 32])) {
             counts.requests += 1;
-            let lifetime = Duration::from_secs(LIFETIME_S);
-            let refresh_after = Duration::from_secs(REFRESH_S);
             pending = Some(match source {
                 SourceIsSilent => (second + TIMEOUT_S, Err(Failure::Unavailable("silent"))),
                 SourceSeesSkew => (second, Err(Failure::Unavailable("skew"))),
                 _ if secret != wanted => (second, Err(Failure::Refused("refused"))),
-                _ => (second, Ok(Issued { value: (), lifetime, refresh_after })),
+                _ => (second, Ok(issue(lifetime_s, 0))),
             });
         }
         if let Some((_, answer)) = pending.take_if(|(at, _)| *at == second) {
@@ -126,13 +130,53 @@ fn each_event_costs_the_source_a_bounded_number_of_requests() {
 
     let mut wrong = Vec::new();
     for (changes, seconds, expected) in stories {
-        let counts = [Policy::FOR_TICKETS, token_policy()].map(|kind| run(kind, changes, seconds));
+        let kinds = [Policy::FOR_TICKETS, token_policy()];
+        let counts = kinds.map(|kind| run(kind, LIFETIME_S, changes, seconds));
         let counts = counts.map(|counts| (counts.requests, counts.seconds_without));
         if counts != expected {
             wrong.push(format!("{changes:?}: {counts:?} instead of {expected:?}"));
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn ticket_outlasts_the_pause_after_a_refused_refresh() {
+    use Change::*;
+
+    for lifetime_s in [2400, 3600, 7200, 10_800] {
+        // The KDC lags behind the keytab for two minutes, at any time in the life of the first ticket.
+        for begin in (60..lifetime_s).step_by(60) {
+            let changes = [(begin, SecretBecomes(1)), (begin + 120, SourceWants(1))];
+            let counts = run(Policy::FOR_TICKETS, lifetime_s, &changes, 2 * lifetime_s);
+            assert_eq!(counts.seconds_without, 0, "tickets of {lifetime_s} s, a lag at {begin} s");
+        }
+    }
+}
+
+#[test]
+fn only_short_tickets_are_refreshed_early() {
+    let at = |second| Time { steady: Duration::from_secs(second), wall_ms: 0 };
+    let refreshes_at = |policy, issued| {
+        let mut machine = Machine::<(), &str>::new(policy);
+        machine.handle(at(0), Event::Tick([0; 32]));
+        machine.handle(at(0), Event::Answered(Ok(issued)));
+        (1..40_000).find(|second| machine.handle(at(*second), Event::Tick([0; 32])).is_some())
+    };
+
+    // Each case has a lifetime, a jitter, and the age at the refresh.
+    let tickets = [
+        (36_000, 0, 28_800),
+        (36_000, 1800, 30_600),
+        (3600, 0, 1680),
+        (3600, 180, 1500),
+        (2220, 0, 300),
+        (2215, 0, 1772),
+    ];
+    for (lifetime_s, jitter_s, age_s) in tickets {
+        assert_eq!(refreshes_at(Policy::FOR_TICKETS, issue(lifetime_s, jitter_s)), Some(age_s));
+    }
+    assert_eq!(refreshes_at(token_policy(), issue(3600, 0)), Some(2880));
 }
 
 #[test]
@@ -152,9 +196,7 @@ fn login_without_a_credential_gets_the_reason() {
     answer(&mut machine, 0, Err(Failure::Refused("first")));
     assert_eq!(missing(&machine, 0), Some(("first", false)));
 
-    let lifetime = Duration::from_secs(10);
-    let refresh_after = Duration::from_secs(8);
-    let effect = answer(&mut machine, 1, Ok(Issued { value: (), lifetime, refresh_after }));
+    let effect = answer(&mut machine, 1, Ok(issue(10, 0)));
     assert!(matches!(effect, Some(Effect::ReportRecovery)));
 
     let effect = answer(&mut machine, 9, Err(Failure::Refused("second")));

@@ -110,8 +110,9 @@ impl Keytab {
 
         // The library counts whole seconds, and the last one has begun.
         let lifetime = credential.lifetime()?.saturating_sub(Duration::from_secs(1));
-        let refresh_after = lifetime.mul_f64(REFRESH_SHARE + REFRESH_JITTER * random_share());
-        Ok(Issued { value: Arc::new(tickets), lifetime, refresh_after })
+        let refresh_after = lifetime.mul_f64(REFRESH_SHARE);
+        let jitter = lifetime.mul_f64(REFRESH_JITTER * random_share());
+        Ok(Issued { value: Arc::new(tickets), lifetime, refresh_after, jitter })
     }
 }
 

@@ -258,6 +258,8 @@ impl Provider {
             value: token.to_owned(),
             lifetime: Duration::from_millis(lifetime_ms as u64),
             refresh_after: Duration::from_millis(refresh_after_ms as u64),
+            // The schedule has added its own, within Java's buffer before the expiry.
+            jitter: Duration::ZERO,
         })
     }
 }

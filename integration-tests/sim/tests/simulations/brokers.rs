@@ -283,6 +283,7 @@ fn disk_that_returns_just_after_an_election_is_an_expected_failure() {
 fn retry_of_a_compacted_tombstone_is_an_expected_failure() {
     let failure = World::new(Plan::random(1_799_425_061_439)).run().expect_err("a known limit");
     assert_eq!(failure.property, "ClientsContinue", "{failure}");
+    assert!(failure.what.contains("a producer is told that a batch is missing"), "{failure}");
 }
 
 /// Every event of a run, as it is printed, in other processes.

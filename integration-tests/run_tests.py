@@ -8,6 +8,8 @@ for more than Rust and Python ends at once as deferred. The jobs that did run ar
 others. So each job belongs to exactly one part, and a new test needs no entry in any list.
 """
 
+from __future__ import annotations
+
 import argparse
 import dataclasses
 import json
@@ -47,6 +49,7 @@ class Job:
     is_whole_program: bool = False
     is_deferred: bool = False
     runs_alone: bool = False
+    is_timed: bool = False
     process: subprocess.Popen = None
     started: float = 0
     ended: float = 0
@@ -165,7 +168,7 @@ def write_basic_record(jobs, options):
 def choose_jobs(jobs, options):
     """Returns the jobs to start in this part. The long ones come first, because at the end they would leave cores idle."""
     long = read_long_tests()
-    slow = long["extended"] + long["ignored"]
+    slow = long["timed"] + long["extended"] + long["ignored"]
     if options.part == "basic":
         jobs = [job for job in jobs if job.stage != "clients" and position(job, slow) == len(slow)]
     elif options.part == "extended":
@@ -174,6 +177,7 @@ def choose_jobs(jobs, options):
 
     for job in jobs:
         job.runs_alone = position(job, long["alone"]) < len(long["alone"])
+        job.is_timed = position(job, long["timed"]) < len(long["timed"])
     return sorted(jobs, key=lambda job: (not job.runs_alone, position(job, slow + long["basic"])))
 
 
@@ -266,6 +270,21 @@ def finish(job, progress, options):
     return True
 
 
+def choose_next(waiting: list[Job], running: list[Job]) -> Job | None:
+    """Returns the first job that may start next to the running ones.
+
+    The jobs that need a quiet machine come first, so at most one simulation runs when one of them starts.
+    """
+    if any(job.runs_alone for job in running):
+        return None
+    if not any(job.is_timed for job in running):
+        return next(iter(waiting), None)
+
+    # A timed job waits most of its time. One simulation uses that time, and causes no bursts of load.
+    simulations = (job for job in waiting if job.stage == "simulation")
+    return next(simulations, None) if len(running) == 1 else None
+
+
 def run(jobs, options):
     cores = len(os.sched_getaffinity(0))
     # Most basic tests wait for half of their time, and end before a sample shows an idle core.
@@ -279,11 +298,11 @@ def run(jobs, options):
                 if finish(job, f"{ended + 1}/{len(jobs)}", options):
                     running.remove(job)
             has_room = idle.sample() >= 0.5 or len(running) < min_jobs
-            # Such jobs come first, so none starts next to another job.
-            is_reserved = any(job.runs_alone for job in running)
-            if waiting and has_room and not is_reserved and len(running) < max_jobs:
-                start(waiting[0], options)
-                running.append(waiting.pop(0))
+            chosen = choose_next(waiting, running)
+            if chosen and has_room and len(running) < max_jobs:
+                start(chosen, options)
+                waiting.remove(chosen)
+                running.append(chosen)
             else:
                 time.sleep(POLL_S)
     finally:

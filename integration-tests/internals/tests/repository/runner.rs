@@ -28,22 +28,28 @@ struct Build(TempDir);
 impl Build {
     /// Creates a test program whose tests end with the commands of `ending`.
     fn new(ending: &str) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let mut messages = String::new();
-        for (name, is_test) in [("server", false), ("tests", true)] {
-            let path = dir.path().join(name);
-            fs::write(&path, format!("{PROGRAM}{ending}\n")).unwrap();
-            fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
-            let message = json!({
-                "executable": path,
-                "profile": { "test": is_test },
-                "target": { "name": name, "test": true },
-                "manifest_path": repo_root().join("integration-tests/process/Cargo.toml"),
-            });
-            messages += &format!("{message}\n");
-        }
-        fs::write(dir.path().join("messages"), messages).unwrap();
-        Self(dir)
+        let build = Self(tempfile::tempdir().unwrap());
+        let script = format!("{PROGRAM}{ending}\n");
+        build.add_program("process", "server", &script);
+        build.add_program("process", "tests", &script);
+        build
+    }
+
+    /// Adds a program of the crate in `folder`. Each is a test program, except the one with the name `server`.
+    fn add_program(&self, folder: &str, name: &str, script: &str) {
+        let path = self.0.path().join(name);
+        fs::write(&path, script).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+
+        let message = json!({
+            "executable": path,
+            "profile": { "test": name != "server" },
+            "target": { "name": name, "test": true },
+            "manifest_path": repo_root().join(format!("integration-tests/{folder}/Cargo.toml")),
+        });
+        let messages = self.0.path().join("messages");
+        let earlier = fs::read_to_string(&messages).unwrap_or_default();
+        fs::write(messages, format!("{earlier}{message}\n")).unwrap();
     }
 
     /// Runs the script. Returns its result, and the tests that it has started.
@@ -54,7 +60,7 @@ impl Build {
         let mut runner = Command::new("python3");
         runner.arg(repo_root().join("integration-tests/run_tests.py"));
         runner.arg(dir.join("messages")).arg(dir);
-        runner.args(["integration", "--jobs", "1"]).args(options);
+        runner.args(["integration", "simulation", "--jobs", "1"]).args(options);
         let finished = run(runner, b"");
 
         (finished, fs::read_to_string(dir.join("started")).unwrap())
@@ -108,6 +114,26 @@ fn failed_test_fails_the_run_and_is_not_run_again() {
         assert!(finished.stdout.contains("tests::usual failed"), "{ending}");
         assert_eq!(started, "tests usual\n");
     }
+}
+
+#[test]
+fn only_a_simulation_runs_next_to_a_timed_test() {
+    // The timed test lasts until the simulation has run, and the simulation is the last job in the queue.
+    let timed = r#"#!/bin/sh
+case "$*" in
+  --list*--ignored) exit ;;
+  --list*) echo 'deploy::guide::status: test'; exit ;;
+esac
+until grep -q ^simulations "${0%/*}/started"; do sleep 0.05; done
+echo 'end of the timed test' >> "${0%/*}/started"
+"#;
+    let build = Build::new(PASSES);
+    build.add_program("process", "scripts", &format!("{timed}{PASSES}\n"));
+    build.add_program("sim", "simulations", &format!("{PROGRAM}{PASSES}\n"));
+
+    let (finished, started) = build.run(&["--jobs", "2"]);
+    finished.success();
+    assert_eq!(started, "simulations usual\nend of the timed test\ntests usual\n");
 }
 
 #[test]

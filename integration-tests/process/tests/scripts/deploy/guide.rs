@@ -304,6 +304,7 @@ impl Reader {
     }
 
     /// Runs `deploy.sh --status`, and returns its exit code and its output.
+    /// The command has a time limit, so this module is in the section `timed` of long-tests.txt.
     fn ask_status(&self) -> (i32, String) {
         let start = Instant::now();
         let mut process = self.spawn("scripts/deploy.sh", &["--status"]);

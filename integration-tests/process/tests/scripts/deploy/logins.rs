@@ -16,6 +16,7 @@ fn deploy_as(pis: &Pis, user: &str, options: &str, code: i32) -> String {
     pis.deploy_line(&format!("{user}@{MACHINE} --packages 1 {options}"), code)
 }
 
+/// Runs `deploy.sh --status`. It has a time limit, so this module is in the section `timed` of long-tests.txt.
 fn ask_status(pis: &Pis, options: &str) -> Finished {
     let done = run(pis.script("deploy.sh", &format!("pi@{MACHINE} --status {options}")), b"");
     println!("{}{}", done.stdout, done.stderr);

@@ -386,6 +386,10 @@ public class Consumers {
             members.add(n < 2 ? group.join("rolled") : group.join("rolled", classic));
             settle.call();
             members.remove(0).end();
+            if (n == 3) {
+                // Our coordinator converts the group with a later heartbeat, so a stable group may still have the former type.
+                await("the group to become classic", () -> group.describe().type() == GroupType.CLASSIC);
+            }
             settle.call();
             GroupType type = group.describe().type();
             check(type == (n < 3 ? GroupType.CONSUMER : GroupType.CLASSIC), "after " + (n + 1) + " changes the group is " + type);

@@ -150,6 +150,13 @@ fn power_cuts_lose_nothing_acknowledged() {
     assert!(total > SEEDS * 10, "hardly anything was written: {total}");
 }
 
+/// With this seed, an unwritten sector holds exactly one bit of a record's checksum.
+#[test]
+fn power_cut_that_looks_like_a_flipped_bit_stops_no_start() {
+    let (_, acknowledged) = history(1_799_494_810);
+    assert!(acknowledged > 0);
+}
+
 #[test]
 fn the_same_seed_gives_the_same_bytes() {
     assert!(history(42) == history(42));

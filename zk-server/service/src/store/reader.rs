@@ -310,6 +310,24 @@ impl LogReader {
         Ok(last == END_MARK && sound(rest))
     }
 
+    /// Returns the right checksum of a whole record, if the stored one lacks only one bit and an unwritten sector explains that.
+    pub(super) fn find_torn_checksum(&mut self, damage: Damage) -> Result<Option<u64>, StoreError> {
+        let in_first_sector = (SECTOR - damage.offset % SECTOR) as usize;
+        if damage.why != DamageKind::WrongChecksum || in_first_sector > size_of::<u64>() {
+            return Ok(None);
+        }
+
+        // With this kind of damage, the length is positive and the body is within the file.
+        let (stored, len) = read_prefix(self.bytes_at(damage.offset, PREFIX_LEN)?);
+        let body = self.bytes_at(damage.offset + PREFIX_LEN as u64, len as usize)?;
+        let actual = u64::from(adler32(&body));
+
+        let mut torn = actual.to_be_bytes();
+        torn[..in_first_sector].fill(0);
+        let is_explained = stored == u64::from_be_bytes(torn);
+        Ok((is_explained && (stored ^ actual).is_power_of_two()).then_some(actual))
+    }
+
     /// The length and zxid of a record that begins exactly at `at`, if one does.
     fn record_at(&mut self, at: u64, last_good: Zxid) -> Result<Option<(usize, i64)>, StoreError> {
         let head = self.bytes_at(at, PREFIX_LEN + HEADER_LEN)?;

@@ -11,6 +11,8 @@
 //! - A power cut leaves whole sectors out, and changes no bit. So a record that is whole and has a wrong checksum is damage: it
 //!   may have been acknowledged. A sector of zeros may be data, so the start also asks whether one flipped bit explains the
 //!   checksum (`store/reader.rs`).
+//! - An unwritten sector may have held just one bit of a checksum, which looks like a flipped bit. The record is whole in both
+//!   cases, so the start writes that bit and keeps the record. Different from Java, which does not start.
 //! - A damaged snapshot that the log does not lead up to stops the start.
 //! - Transactions that are missing in an epoch's log stop the start. Different from Java, which replays what is left.
 
@@ -299,11 +301,18 @@ impl Recovery<'_> {
     fn replay_log(&mut self, replay: &mut dyn Replay) -> Result<Vec<PathBuf>, StoreError> {
         let begun = self.disk.clock();
         let mut scan = LogScan::new(self.disk, self.log_dir, self.found.zxid)?;
+        let mut restored_at = 0;
         loop {
             match scan.advance()? {
                 ScanStep::Entry => {}
                 ScanStep::End => break,
                 ScanStep::Damaged(damaged) => {
+                    // A disk that drops the write must not keep the start in this loop.
+                    if damaged.damage.offset > restored_at && self.restore_checksum(&damaged)? {
+                        restored_at = damaged.damage.offset;
+                        scan.read_damaged_file_again();
+                        continue;
+                    }
                     self.repair(damaged)?;
                     break;
                 }
@@ -357,6 +366,32 @@ impl Recovery<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Writes the one bit that a power cut may have left out of a checksum in the newest log. Returns whether that was the damage.
+    fn restore_checksum(&mut self, damaged: &DamagedFile) -> Result<bool, StoreError> {
+        if !damaged.newest {
+            return Ok(false);
+        }
+
+        let path = &damaged.file.path;
+        let offset = damaged.damage.offset;
+        let mut reader = LogReader::open_unchecked(self.disk, path)?;
+        let Some(checksum) = reader.find_torn_checksum(damaged.damage)? else {
+            return Ok(false);
+        };
+
+        // `make_durable` syncs this write before the record counts as logged.
+        let open = self.disk.open(path, Access::ReadWrite);
+        let mut file = open.map_err(StoreError::io("open", path))?;
+        file.write_at(&checksum.to_be_bytes(), offset).map_err(StoreError::io("write", path))?;
+
+        self.add_note(format!(
+            "the checksum at offset {offset} of {} lacked one bit, and was restored; the record is \
+             whole. If no power was lost, check the disk",
+            path.display()
+        ));
+        Ok(true)
     }
 
     /// Cuts off the end of the newest log if a power cut explains its damage, and fails otherwise.

@@ -137,6 +137,12 @@ impl<'d> LogScan<'d> {
         }
     }
 
+    /// Opens the damaged file again after its repair. The scan continues behind the last transaction that it has seen.
+    pub(super) fn read_damaged_file_again(&mut self) {
+        debug_assert!(self.reader.is_none(), "the scan has not stopped at damage");
+        self.next -= 1;
+    }
+
     /// Takes note of the record; false when it is not new.
     fn accept_record(&mut self) -> bool {
         let Some(reader) = &self.reader else {

@@ -11,6 +11,8 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
+use simd_adler32::adler32;
+
 use super::testing::{Model, record};
 use super::*;
 use crate::ids::Zxid;
@@ -239,6 +241,43 @@ fn a_sector_that_was_never_written_may_hold_the_zeros_of_the_next_record() {
         let (_, model, found) = start(dir.path()).unwrap();
         assert_eq!(model.applied, [1], "{:?}", found.notes);
         assert_eq!(kept(&dir).len(), 1);
+    }
+}
+
+/// An unwritten sector and a flipped bit both explain these bytes, so the record may have been acknowledged.
+#[test]
+fn record_is_kept_if_an_unwritten_sector_explains_one_bit_of_its_checksum() {
+    // The second record has four zeros and one byte of its checksum in the first sector.
+    let begin = 512 - 5;
+    let has_one_bit = |size: &usize| (adler32(&&record(2, *size)[..]) >> 24).is_power_of_two();
+    let size = (100..1000).find(has_one_bit).unwrap();
+
+    for count in [2, 3] {
+        let dir = filled(0);
+        let (mut store, ..) = start(dir.path()).unwrap();
+        store.append(Zxid(1), &record(1, begin - 16 - (RECORD - 100))).unwrap();
+        (2..=count).for_each(|zxid| store.append(Zxid(zxid), &record(zxid, size)).unwrap());
+        store.close().unwrap();
+
+        let path = file(&dir, "log.1");
+        let sound = fs::read(&path).unwrap();
+        let mut torn = sound.clone();
+        torn[begin..512].fill(0);
+
+        // No power cut changes the body, or the checksum's bytes in the next sector.
+        for at in [begin + 60, 512] {
+            let mut damaged = sound.clone();
+            damaged[at] ^= 4;
+            fs::write(&path, &damaged).unwrap();
+            let error = start(dir.path()).unwrap_err();
+            assert!(matches!(error, StoreError::DamagedLog { .. }), "byte {at}: {error}");
+        }
+
+        fs::write(&path, &torn).unwrap();
+        let (_, model, found) = start(dir.path()).unwrap();
+        assert_eq!(model.applied, Vec::from_iter(1..=count));
+        assert!(found.notes[0].contains("lacked one bit"), "{:?}", found.notes);
+        assert!(fs::read(&path).unwrap() == sound);
     }
 }
 

@@ -262,8 +262,10 @@ impl LogReader {
                     }
                     if records_after == 0 {
                         damaged_end = at;
-                        // An unwritten sector may end within the zeros with which this record begins.
-                        hole_search_end = at + ZEROS;
+                        // An unwritten sector may end within the zeros with which this record begins. Its checksum may add some.
+                        let prefix = self.bytes_at(at, PREFIX_LEN)?;
+                        let zeros = prefix.iter().take_while(|byte| **byte == 0).count();
+                        hole_search_end = at + zeros as u64;
                     }
                     records_after += 1;
                     at += (PREFIX_LEN + len + 1) as u64;

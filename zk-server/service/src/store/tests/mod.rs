@@ -222,19 +222,22 @@ fn zeros_in_an_earlier_epoch_are_damage_unless_java_may_have_left_them() {
     }
 }
 
-/// A record begins with four zeros: what stands of them in the lost sector reads as if it were whole.
+/// A record begins with four or more zeros: what stands of them in the lost sector reads as if it were whole.
 #[test]
 fn a_sector_that_was_never_written_may_hold_the_zeros_of_the_next_record() {
-    for zeros in 0..=4 {
+    let has_fifth_zero = |size: &usize| adler32(&&record(3, *size)[..]) >> 24 == 0;
+    let size = (100..5000).find(has_fifth_zero).unwrap();
+
+    for zeros in 0..=5 {
         let dir = filled(1);
         let (mut store, ..) = start(dir.path()).unwrap();
         let before = 1024 - zeros - 16 - (RECORD - 100);
         store.append(Zxid(2), &record(2, before)).unwrap();
-        store.append(Zxid(3), &record(3, 100)).unwrap();
+        store.append(Zxid(3), &record(3, size)).unwrap();
         store.sync().unwrap();
         let path = file(&dir, "log.2");
         let mut bytes = fs::read(&path).unwrap();
-        assert_eq!(bytes[1024 - zeros..][..4], [0; 4]);
+        assert_eq!(bytes[1024 - zeros..][..5], [0; 5]);
         bytes[512..1024].fill(0);
         fs::write(&path, bytes).unwrap();
         drop(store);

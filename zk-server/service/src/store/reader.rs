@@ -319,9 +319,15 @@ impl LogReader {
             return Ok(None);
         }
 
-        // With this kind of damage, the length is positive and the body is within the file.
+        // The scan has checked the length, but a failing disk can return other bytes now.
         let (stored, len) = read_prefix(self.bytes_at(damage.offset, PREFIX_LEN)?);
-        let body = self.bytes_at(damage.offset + PREFIX_LEN as u64, len as usize)?;
+        let body_at = damage.offset + PREFIX_LEN as u64;
+        let fits = |len: &usize| body_at + (*len as u64) < self.len;
+        let Some(len) = usize::try_from(len).ok().filter(fits) else {
+            return Ok(None);
+        };
+
+        let body = self.bytes_at(body_at, len)?;
         let actual = u64::from(adler32(&body));
 
         let mut torn = actual.to_be_bytes();

@@ -284,6 +284,23 @@ fn record_is_kept_if_an_unwritten_sector_explains_one_bit_of_its_checksum() {
     }
 }
 
+/// A failing disk can return other bytes than it has returned to the scan.
+#[test]
+fn checksum_is_not_restored_if_the_record_has_become_longer_than_its_file() {
+    let dir = filled(1);
+    let path = file(&dir, "log.1");
+    let mut bytes = fs::read(&path).unwrap();
+    let offset = 512 - 5;
+    let damage = reader::Damage { offset: offset as u64, why: reader::DamageKind::WrongChecksum };
+
+    for len in [-1, i32::MAX] {
+        bytes[offset + 8..][..4].copy_from_slice(&len.to_be_bytes());
+        fs::write(&path, &bytes).unwrap();
+        let mut log = reader::LogReader::open_unchecked(&RealDisk, &path).unwrap();
+        assert_eq!(log.find_torn_checksum(damage).unwrap(), None);
+    }
+}
+
 #[test]
 fn damage_in_an_older_log_counts_only_when_something_is_missing() {
     let dir = filled(3);

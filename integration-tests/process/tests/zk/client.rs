@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use harness::java_or_skip;
 use harness::peers::{Java, first_or_all, leading_or_all};
+use harness::proc::wait_until;
 use harness::zk::{ZkConfig, ZkServer};
 use proto::zk::ErrorCode;
 use proto::zk::watch::EventType;
@@ -215,11 +216,15 @@ async fn a_session_is_taken_up_and_expires() {
     for version in first_or_all(["ours", "3.9.5"]) {
         let dir = tempfile::tempdir().unwrap();
         let server = start(&ZkConfig::new(dir.path()), java, version);
-        taken_up(&server.connect_string()).await;
+        let session = taken_up(&server.connect_string()).await;
+
+        let line = format!("Invalid session 0x{session:x} for client");
+        wait_until(&line, || server.process.log().contains(&line));
     }
 }
 
-async fn taken_up(connect: &str) {
+/// Returns the id of the session, which has ended.
+async fn taken_up(connect: &str) -> i64 {
     let (first, mut first_events) = client(connect).await;
     first.create("/e", None, OPEN, CreateMode::Ephemeral).await.unwrap();
     let resume = |session| ClientConfig {
@@ -242,4 +247,5 @@ async fn taken_up(connect: &str) {
     let (late, mut events) = ZkClient::connect(resume(first.session())).unwrap();
     assert_eq!(code(late.wait_connected(TEST_TIMEOUT).await), Some(ErrorCode::SessionExpired));
     assert_eq!(events.recv().await, Some(ZkEvent::State(SessionState::Expired)));
+    owner
 }

@@ -57,8 +57,8 @@ struct Handshake {
     slot: u32,
     conn: ConnId,
     timeout_us: u64,
-    /// when its session was found to be unknown; `None` if it lives
-    unknown_us: Option<u64>,
+    /// its session, and when that was found to be unknown; `None` if it lives
+    unknown: Option<(SessionId, u64)>,
 }
 
 /// A report that the leader has not answered yet.
@@ -221,21 +221,26 @@ impl Server {
 
     /// Answers a connect request for a session that this server does not know. A leader first confirms that it has no
     /// successor, which may have opened the session.
-    pub(crate) fn refuse_session(&mut self, slot: u32, out: &mut Vec<Output>) {
+    pub(crate) fn refuse_session(&mut self, slot: u32, session: SessionId, out: &mut Vec<Output>) {
         if self.mode == Mode::Leading && !mutants::is_active(Mutant::ExpiredWithoutRound) {
-            self.await_confirmation(slot, Some(self.now.mono_us), out);
+            self.await_confirmation(slot, Some((session, self.now.mono_us)), out);
         } else {
-            self.finish_session_init(slot, false, out);
+            self.report_invalid_session(slot, session, out);
         }
     }
 
-    fn await_confirmation(&mut self, slot: u32, unknown_us: Option<u64>, out: &mut Vec<Output>) {
+    fn await_confirmation(
+        &mut self,
+        slot: u32,
+        unknown: Option<(SessionId, u64)>,
+        out: &mut Vec<Output>,
+    ) {
         let Some(conn) = self.conns.get_mut(slot) else {
             return;
         };
         conn.phase = Phase::Connecting;
         let timeout_us = u64::try_from(conn.timeout_ms).unwrap_or(0).max(1) * 1000;
-        self.leases.handshakes.push(Handshake { slot, conn: conn.id, timeout_us, unknown_us });
+        self.leases.handshakes.push(Handshake { slot, conn: conn.id, timeout_us, unknown });
         lower(&mut self.leases.shortest_us, timeout_us);
         self.leases.is_renewing = true;
         out.push(Output::Quorum(ToQuorum::Renew));
@@ -384,9 +389,9 @@ impl Server {
             if self.conns.get(slot).is_none_or(|c| c.id != handshake.conn) {
                 continue;
             }
-            match handshake.unknown_us {
-                Some(at) if at <= self.leases.confirmed_us => {
-                    self.finish_session_init(slot, false, out);
+            match handshake.unknown {
+                Some((session, at)) if at <= self.leases.confirmed_us => {
+                    self.report_invalid_session(slot, session, out);
                 }
                 None if self.try_accept_session(slot, out) => self.begin_requests(slot, out),
                 _ => self.leases.handshakes.push(handshake),

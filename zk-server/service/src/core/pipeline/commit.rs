@@ -170,7 +170,8 @@ impl Server {
         }
 
         if op == OpCode::CreateSession && failed {
-            self.finish_session_init(slot, false, out);
+            let session = self.conns.get(slot).map_or(SessionId::NONE, |conn| conn.session);
+            self.report_invalid_session(slot, session, out);
         } else if op == OpCode::CreateSession {
             self.accept_session(slot, out);
         } else if let Some(conn) = self.conns.get_for_write(slot) {

@@ -140,10 +140,10 @@ impl Server {
             return self.request_revalidation(slot, session, out);
         }
         if !has_password {
-            return self.finish_session_init(slot, false, out);
+            return self.report_invalid_session(slot, session, out);
         }
         if !self.tracker.touch(session, timeout) {
-            return self.refuse_session(slot, out);
+            return self.refuse_session(slot, session, out);
         }
 
         self.tracker.set_owner(session, Owner::Here);
@@ -161,6 +161,21 @@ impl Server {
         if let Some(conn) = self.conns.get_mut(slot) {
             conn.session = session;
         }
+    }
+
+    /// Logs the session that the client has asked for, and answers that it has expired. The connection may not have that session.
+    pub(crate) fn report_invalid_session(
+        &mut self,
+        slot: u32,
+        session: SessionId,
+        out: &mut Vec<Output>,
+    ) {
+        let Some(client) = self.conns.get(slot).map(|conn| conn.peer) else {
+            return;
+        };
+
+        tracing::info!("Invalid session 0x{session:x} for client /{client}, probably expired");
+        self.finish_session_init(slot, false, out);
     }
 
     /// Sends the client its session, or that it has none any more.
@@ -196,7 +211,6 @@ impl Server {
                 conn.timeout_ms
             );
         } else {
-            tracing::info!("Invalid session 0x{session:x} for client /{client}, probably expired");
             self.close(slot, out);
         }
     }

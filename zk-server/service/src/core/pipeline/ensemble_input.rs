@@ -190,7 +190,7 @@ impl Server {
             return;
         }
         if !valid {
-            return self.finish_session_init(slot, false, out);
+            return self.report_invalid_session(slot, session, out);
         }
 
         // The leader may know it before its CreateSession has come here. (Java drops the requests of

@@ -101,6 +101,16 @@ fn seeds_that_have_failed_once_pass() {
     runs.into_iter().for_each(simulate);
 }
 
+/// Two of five voters vote for server 4, and then join the leader of an earlier round. Their votes still count, as on Apache's
+/// server. So server 4 waits `initLimit` for followers, while all others serve.
+#[test]
+fn votes_of_servers_that_join_an_earlier_leader_are_an_expected_failure() {
+    let failure = World::new(Plan::random(1_799_500_004_843)).run().expect_err("a known limit");
+    assert_eq!(failure.property, "Heals", "{failure}");
+    assert!(failure.what.contains("[4] do not serve"), "{failure}");
+    assert!(failure.what.contains("(Leading, Discovery)"), "{failure}");
+}
+
 /// The table of the known bugs names scenarios and tests that are there.
 #[test]
 fn every_known_bug_is_held_by_something() {

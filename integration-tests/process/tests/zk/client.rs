@@ -223,6 +223,29 @@ async fn a_session_is_taken_up_and_expires() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn wrong_password_of_a_session_is_logged() {
+    let java = java_or_skip!();
+    for version in leading_or_all(2, ["ours", "3.9.5"]) {
+        let dir = tempfile::tempdir().unwrap();
+        let server = start(&ZkConfig::new(dir.path()), java, version);
+        let connect = server.connect_string();
+        let (owner, _events) = client(&connect).await;
+
+        let mut session = owner.session();
+        session.password[0] ^= 1;
+        let end = format!(" for session 0x{:x}", session.id);
+        let config = ClientConfig::new(&connect, Duration::from_secs(20));
+        let config = ClientConfig { session: Some(session), ..config };
+        let (other, _events) = ZkClient::connect(config).unwrap();
+        assert_eq!(code(other.wait_connected(TEST_TIMEOUT).await), Some(ErrorCode::SessionExpired));
+
+        let is_report =
+            |line: &str| line.contains("Incorrect password from /") && line.contains(&end);
+        wait_until("the report", || server.process.log().lines().any(is_report));
+    }
+}
+
 /// Returns the id of the session, which has ended.
 async fn taken_up(connect: &str) -> i64 {
     let (first, mut first_events) = client(connect).await;

@@ -34,6 +34,11 @@ pub enum Event {
         connections: usize,
         ms: u64,
     },
+    /// A client has asked for a session, and does not know its password.
+    IncorrectPassword {
+        client: SocketAddr,
+        session: SessionId,
+    },
     /// A client was refused because it has seen a later zxid than this server has.
     ClientAhead {
         client: SocketAddr,

@@ -346,6 +346,9 @@ fn report_server(event: &Event) {
             "Refusing the client {client} as it has seen zxid 0x{seen:x} our last zxid is 0x{ours:x} \
              client must try another server"
         ),
+        Event::IncorrectPassword { client, session } => {
+            tracing::warn!("Incorrect password from /{client} for session 0x{session:x}");
+        }
         Event::Malformed { client } => {
             tracing::warn!("Closing the connection of {client}: a request could not be read");
         }

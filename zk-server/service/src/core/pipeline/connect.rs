@@ -140,6 +140,9 @@ impl Server {
             return self.request_revalidation(slot, session, out);
         }
         if !has_password {
+            if let Some(client) = self.conns.get(slot).map(|conn| conn.peer) {
+                self.push_event(Event::IncorrectPassword { client, session });
+            }
             return self.report_invalid_session(slot, session, out);
         }
         if !self.tracker.touch(session, timeout) {

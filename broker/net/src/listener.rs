@@ -4,8 +4,8 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use broker_common::config::{EndPoint, KafkaConfig};
@@ -18,6 +18,7 @@ use proto_runtime::net::listen::{self, Listener};
 use proto_runtime::net::port_holder;
 use proto_runtime::process::limits::Descriptors;
 use proto_runtime::process::memory::limit_bytes;
+use proto_runtime::sync::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
 use tracing::{debug, error, info, warn};
@@ -525,12 +526,12 @@ async fn serve_behind(
 }
 
 impl Shared {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Limits> {
-        self.limits.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> proto_runtime::sync::MutexGuard<'_, Limits> {
+        self.limits.lock()
     }
 
-    fn open(&self) -> std::sync::MutexGuard<'_, OpenConnections> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    fn open(&self) -> proto_runtime::sync::MutexGuard<'_, OpenConnections> {
+        self.open.lock()
     }
 
     /// Uses the limits of this configuration from now on.

@@ -1,9 +1,11 @@
 //! Which requests of a connection can continue. The task that a request waits for raises the request's signal. The
 //! connection then polls only the signalled requests, however many are in progress. Knows nothing of what they do.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Wake, Waker};
+
+use proto_runtime::sync::Mutex;
 
 /// The signals of one connection, which record the requests that are ready to be polled.
 #[derive(Debug, Default)]
@@ -25,10 +27,6 @@ pub(super) struct Signal {
     board: Arc<Mutex<ReadyRequests>>,
 }
 
-fn lock(board: &Mutex<ReadyRequests>) -> MutexGuard<'_, ReadyRequests> {
-    board.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Wake for Signal {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
@@ -38,7 +36,7 @@ impl Wake for Signal {
         if self.is_rung.swap(true, Ordering::AcqRel) {
             return;
         }
-        let mut board = lock(&self.board);
+        let mut board = self.board.lock();
         board.numbers.push(self.number);
         let task = board.task.clone();
         drop(board);
@@ -63,7 +61,7 @@ impl Signals {
 
     /// Moves the numbers that were rung for into `rung`, which is empty. Whatever rings later wakes the task.
     pub(super) fn take_fired(&self, cx: &Context<'_>, rung: &mut Vec<u64>) {
-        let mut board = lock(&self.0);
+        let mut board = self.0.lock();
         std::mem::swap(&mut board.numbers, rung);
         match &mut board.task {
             Some(task) => task.clone_from(cx.waker()),

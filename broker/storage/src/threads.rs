@@ -11,9 +11,9 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
+use proto_runtime::sync::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
 use tokio::sync::{mpsc, oneshot};
 
@@ -106,7 +106,7 @@ impl Threads {
 
     /// Starts threads or gives up the last ones. What runs on those stays there.
     pub fn resize(&self, count: usize) -> io::Result<()> {
-        let mut pool = self.lock();
+        let mut pool = self.pool.lock();
         pool.given_up.retain(|handle| !handle.is_finished());
         while pool.threads.len() < count.max(1) {
             let thread = start(self.purpose, pool.threads.len())?;
@@ -123,12 +123,12 @@ impl Threads {
     }
 
     pub fn count(&self) -> usize {
-        self.lock().threads.len()
+        self.pool.lock().threads.len()
     }
 
     /// A place on the thread whose turn it is; `None` after the end.
     pub fn next_slot(&self) -> Option<ThreadSlot> {
-        let mut pool = self.lock();
+        let mut pool = self.pool.lock();
         let at = pool.next;
         pool.next = at.wrapping_add(1);
         pool.slot_at(at)
@@ -136,27 +136,23 @@ impl Threads {
 
     /// A place on the thread of this number, counted around; `None` after the end.
     pub fn slot_at(&self, number: usize) -> Option<ThreadSlot> {
-        self.lock().slot_at(number)
+        self.pool.lock().slot_at(number)
     }
 
     /// The runtimes' metrics, which show how busy the threads are.
     pub fn runtime_metrics(&self) -> Vec<RuntimeMetrics> {
-        let pool = self.lock();
+        let pool = self.pool.lock();
         pool.threads.iter().map(|t| t.seat.runtime.metrics()).collect()
     }
 
     /// Waits until all tasks have ended. Blocks: not for async code.
     pub fn join(&self) {
-        let pool = std::mem::take(&mut *self.lock());
+        let pool = std::mem::take(&mut *self.pool.lock());
         let threads = pool.threads.into_iter().map(|thread| thread.handle);
         for handle in threads.chain(pool.given_up) {
             // the panic has been logged where it happened
             let _ = handle.join();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Pool> {
-        self.pool.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -16,10 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use harness::rng::Rng;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use zk_service::store::disk::{Access, DirEntry, Disk, DiskFile};
 
 mod fault_names;
@@ -104,7 +105,7 @@ impl SimDisk {
     }
 
     fn world(&self) -> MutexGuard<'_, World> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Operations that changed something so far.

@@ -15,10 +15,10 @@
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use clap::{Arg, ArgAction, Command, value_parser};
+use proto_runtime::sync::Mutex;
 
 use super::{Coverage, Failure};
 
@@ -150,7 +150,7 @@ pub fn main<S: Simulator>() -> ExitCode {
             });
         }
     });
-    let found = found.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let found = found.into_inner();
     print!("{}", found.coverage);
     println!("{} ms", begun.elapsed().as_millis());
     for failure in &found.failures {
@@ -201,7 +201,7 @@ fn one<S: Simulator>(
     if let Some(scenario) = scenario.filter(|s| S::has_happened(s, &run.coverage)) {
         run.coverage.scenario(S::name(scenario));
     }
-    let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut found = found.lock();
     found.coverage.add(&run.coverage);
     if let Err(failure) = run.result {
         let program = std::env::args().next().unwrap_or_default();

@@ -4,8 +4,8 @@
 //! A server loses its curves when it stops, so a cluster's totals lack the past values of a broker that has stopped.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use proto_runtime::sync::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 /// Time between two values.
@@ -145,7 +145,7 @@ pub struct Curves(Mutex<BTreeMap<Measure, BTreeMap<Box<str>, Series>>>);
 
 impl Curves {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Measure, BTreeMap<Box<str>, Series>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Adds the values of a measure by subject. At the limit a new subject replaces those whose curves have ended, and one

@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixDatagram;
-use std::sync::{Mutex, PoisonError};
 
 use hyper::Method;
 use proto::escape;
 use proto_runtime::process::runner::{Runner, Service};
+use proto_runtime::sync::Mutex;
 use proto_status::findings::Rule;
 use proto_status::history::{Answer, Question};
 use proto_status::http::host::host_without_port;
@@ -173,7 +173,7 @@ impl Site {
 
     fn neighbour(&self) -> Option<Address> {
         let now_ms = proto_runtime::process::clock::now_ms();
-        let mut known = self.neighbour.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.neighbour.lock();
         if known.0.abs_diff(now_ms) >= NEIGHBOUR_LIFETIME_MS {
             *known = (now_ms, self.address.find_neighbour());
         }
@@ -278,7 +278,7 @@ impl Site {
 
     /// Sets the time when each finding first appeared.
     fn set_first_seen(&self, page: &mut Page, now_ms: i64) {
-        let mut noticed = self.noticed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut noticed = self.noticed.lock();
         let mut previous = std::mem::take(&mut noticed.first_ms);
         if now_ms - std::mem::replace(&mut noticed.last_ms, now_ms) > MAX_UNWATCHED_MS {
             previous.clear();

@@ -7,6 +7,7 @@ pub mod logging;
 pub mod metrics;
 pub mod net;
 pub mod process;
+pub mod sync;
 pub mod version;
 
 // `Cargo.toml` has the reason for this dependency.

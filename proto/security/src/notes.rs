@@ -5,7 +5,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+
+use proto_runtime::sync::Mutex;
 
 /// The new certificates that the server has not taken, by port.
 pub static KEPT_CERTIFICATES: Notes = Notes::new("kept-certificates");
@@ -36,7 +37,7 @@ impl Notes {
     }
 
     fn change(&self, edit: impl FnOnce(&mut Content)) {
-        let mut content = self.content.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut content = self.content.lock();
         edit(&mut content);
 
         let Some(file) = &content.file else { return };

@@ -6,7 +6,7 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use broker_common::ids::LeaderEpoch;
@@ -14,6 +14,7 @@ use broker_storage::threads::spawn_task;
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
 use proto::records::Compression;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 
 use super::batches;
@@ -150,7 +151,7 @@ impl<M: Machine> Coordinator<M> {
     }
 
     fn lock(&self) -> MutexGuard<'_, State<M>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Carries out what the machine asked for.
@@ -269,7 +270,7 @@ mod tests {
     impl CoordinatorLog for Slow {
         fn append(&self, _led: LedPartition, batch: Bytes, _: bool, done: Done) {
             self.batches.send(batch).unwrap();
-            let first = self.first.lock().unwrap().take();
+            let first = self.first.lock().take();
             if let Some(release) = first {
                 release.recv().unwrap();
             }

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 use std::os::unix::fs::FileExt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::ids::LeaderEpoch;
@@ -17,6 +17,7 @@ use broker_storage::metrics::{Metrics, ProduceOutcome};
 use broker_storage::shard::{Appended, CoordinatorAppend, ReadItem, ReadWait, Shards};
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
+use proto_runtime::sync::Mutex;
 use tokio::runtime::Handle;
 use tracing::{error, info, warn};
 
@@ -308,7 +309,7 @@ impl CoordinatorLog for ShardLog {
 
         let commit_within = awaits_commit.then_some(self.commit_timeout);
         let append = CoordinatorAppend::new(partition, led.epoch, batch, commit_within, done);
-        let mut backlog = lock(&self.backlog);
+        let mut backlog = self.backlog.lock();
         if !backlog.is_empty() {
             backlog.push_back(Some(append));
             return;
@@ -326,7 +327,7 @@ async fn drain_backlog(shards: Shards, backlog: Backlog) {
     while let Some(append) = take_first_append(&backlog) {
         shards.append_for_coordinator(append).await;
         // only now, so that no later append overtakes this one
-        lock(&backlog).pop_front();
+        backlog.lock().pop_front();
     }
 }
 
@@ -341,13 +342,9 @@ fn count_append(metrics: &Metrics, partition: &TopicPartition, appended: &[Appen
     metrics.topics.record_produce(&partition.topic, outcome);
 }
 
-fn lock(backlog: &Backlog) -> MutexGuard<'_, VecDeque<Option<CoordinatorAppend>>> {
-    backlog.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Takes the oldest append, and leaves `None` in its place.
 fn take_first_append(backlog: &Backlog) -> Option<CoordinatorAppend> {
-    lock(backlog).front_mut()?.take()
+    backlog.lock().front_mut()?.take()
 }
 
 /// Returns the first offset of an appended batch if it is committed, or else the error for the coordinator.

@@ -19,9 +19,9 @@ mod usage;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
+use proto_runtime::sync::Mutex;
 
 pub use addresses::Addresses;
 pub use broker_common::quota::{CONNECTION_RATE, Kind, text};
@@ -53,7 +53,7 @@ impl Quotas {
     }
 
     pub fn with_usage<T>(&self, with: impl FnOnce(&mut Usage) -> T) -> T {
-        with(&mut self.usage.lock().unwrap_or_else(PoisonError::into_inner))
+        with(&mut self.usage.lock())
     }
 
     /// Takes what /config has of a user or a client; gives the values that are no numbers.

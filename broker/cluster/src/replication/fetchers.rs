@@ -6,7 +6,7 @@
 #![allow(clippy::disallowed_methods, reason = "a driver: starts the fetchers' tasks")]
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
@@ -14,6 +14,7 @@ use broker_common::names::TopicPartition;
 use broker_storage::shard::Shards;
 use broker_storage::threads::{Purpose, ThreadSlot, Threads};
 use proto::kafka::Uuid;
+use proto_runtime::sync::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
@@ -89,7 +90,7 @@ impl Fetchers {
 
     /// Sets the leaders that these partitions follow.
     pub(crate) fn follow(&self, partitions: Vec<(TopicPartition, Following)>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let mut orders = Orders::new();
         for (partition, following) in partitions {
             debug_assert_ne!(following.leader, self.replica, "{partition} follows itself");
@@ -106,7 +107,7 @@ impl Fetchers {
 
     /// Stops fetching these partitions. Their shards refuse records that are still in flight.
     pub(crate) fn leave<'a>(&self, partitions: impl IntoIterator<Item = &'a TopicPartition>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let mut orders = Orders::new();
         for partition in partitions {
             state.leave(partition, &mut orders);
@@ -117,7 +118,7 @@ impl Fetchers {
     /// Redistributes the partitions if num.replica.fetchers has changed.
     pub fn resize(&self) {
         let count = fetchers_per_leader(&*self.peers);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.count == count || state.is_closed {
             return;
         }
@@ -138,7 +139,7 @@ impl Fetchers {
     /// answer, or for its disk, has its last values and the rate 0. Without it, the metrics would look healthy.
     pub async fn reports(&self) -> Vec<(String, Report)> {
         let asked: Vec<_> = {
-            let state = self.lock();
+            let state = self.state.lock();
             let ask = |(id, orders): (&FetcherId, &mpsc::UnboundedSender<_>)| {
                 let (to, report) = oneshot::channel();
                 let _ = orders.send(vec![Order::Report(to)]);
@@ -154,33 +155,29 @@ impl Fetchers {
                 Ok(Ok(report)) => report,
                 _ => Report {
                     rate: 0.0,
-                    ..self.lock().last_reports.get(&name).cloned().unwrap_or_default()
+                    ..self.state.lock().last_reports.get(&name).cloned().unwrap_or_default()
                 },
             };
             reports.push((name, report));
         }
 
-        self.lock().last_reports = reports.iter().cloned().collect();
+        self.state.lock().last_reports = reports.iter().cloned().collect();
         reports
     }
 
     /// Follows no further leader or epoch. A leader would propose this broker for the ISR, and then need its vouch until a
     /// controller refuses that.
     pub fn begin_stop(&self) {
-        self.lock().is_stopping = true;
+        self.state.lock().is_stopping = true;
     }
 
     /// Stops all fetchers for good.
     pub fn close(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.is_closed = true;
         state.fetchers.clear();
         state.followed.clear();
         state.sizes.clear();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sends the orders. Starts the fetchers that are missing, and ends those without partitions.

@@ -5,7 +5,7 @@
 //! The shards know the leaders. The [`Fence`] refuses stale requests.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
@@ -21,6 +21,7 @@ use proto::kafka::messages::stop_replica::{
 };
 use proto::kafka::{ErrorCode, Str, Uuid};
 use proto_runtime::join_bounded::join_bounded;
+use proto_runtime::sync::Mutex;
 use tokio::sync::{Notify, RwLock, RwLockReadGuard};
 use tracing::{error, warn};
 
@@ -108,8 +109,8 @@ impl ReplicaManager {
         self.inventory.get()
     }
 
-    pub(super) fn withheld(&self) -> std::sync::MutexGuard<'_, BTreeSet<TopicPartition>> {
-        self.withheld.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn withheld(&self) -> proto_runtime::sync::MutexGuard<'_, BTreeSet<TopicPartition>> {
+        self.withheld.lock()
     }
 
     /// Partitions that this broker does not lead although it was told to, because their logs have later epochs.
@@ -195,8 +196,8 @@ impl ReplicaManager {
         led.count()
     }
 
-    pub(super) fn lock(&self) -> std::sync::MutexGuard<'_, Fence> {
-        self.fence.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn lock(&self) -> proto_runtime::sync::MutexGuard<'_, Fence> {
+        self.fence.lock()
     }
 
     /// Whether a controller of this epoch is to be obeyed.

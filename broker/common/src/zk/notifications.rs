@@ -4,13 +4,13 @@
 //! the change. Here the folder's counter shows the gap.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use proto::zk::stat::Stat;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::join_bounded::try_join_bounded;
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::sync::Mutex;
 
 use super::{access, paths};
 use crate::security::TOKEN_CHANGES;
@@ -46,7 +46,7 @@ pub struct Applied(Mutex<HashMap<&'static str, Position>>);
 
 impl Applied {
     pub fn set(&self, folder: &'static str, position: Position) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(folder, position);
+        self.0.lock().insert(folder, position);
     }
 
     /// Reads the later notifications of a folder that has this `stat` now. Returns `None` if any of them is unknown. Their names
@@ -57,7 +57,7 @@ impl Applied {
         folder: &str,
         stat: &Stat,
     ) -> Result<Option<Vec<Bytes>>, Error> {
-        let from = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(folder).copied();
+        let from = self.0.lock().get(folder).copied();
         let Some(from) = from else { return Ok(None) };
         let to = Position::at_end(client, stat);
         let is_same_sequence = from.session == to.session && from.folder_czxid == to.folder_czxid;

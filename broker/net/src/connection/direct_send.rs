@@ -5,13 +5,14 @@
 //! Consumers are not answered in this way. A partition may have thousands of them, and its appends would wait.
 
 use std::io::IoSlice;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Wake, Waker};
 use std::time::Instant;
 
 use broker_service::handlers::Answer;
 use broker_service::service::Broker;
 use proto::kafka::{FrameOut, Segment};
+use proto_runtime::sync::Mutex;
 use tokio::net::TcpStream;
 
 use super::{Connection, InProgress, LazyClock, Work};
@@ -47,7 +48,7 @@ impl Shared {
     /// Polls the request, and writes its answer. Returns whether the connection may continue to sleep.
     fn poll_and_write(self: &Arc<Self>) -> bool {
         // a request that is being polled may miss this event, so the connection polls it again
-        let Ok(mut state) = self.state.try_lock() else {
+        let Some(mut state) = self.state.try_lock() else {
             return false;
         };
         let State::Waiting(request, stream, broker) = &mut *state else {
@@ -93,7 +94,7 @@ fn try_write(stream: &TcpStream, frame: &FrameOut) -> usize {
 
 impl Loan {
     fn take_back(&self) -> State {
-        let mut state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.state.lock();
         std::mem::replace(&mut state, State::Returned)
     }
 }

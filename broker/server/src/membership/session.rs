@@ -2,7 +2,7 @@
 #![allow(clippy::disallowed_methods, reason = "starts the task that takes events")]
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker_cluster::controller::request::QueueMarks;
@@ -11,6 +11,7 @@ use broker_storage::metrics::Metrics;
 use broker_storage::threads::spawn_task;
 use indexmap::IndexMap;
 use proto_client::zk_client::{ConnectHistory, SessionState, ZkEvent, ZkEvents};
+use proto_runtime::sync::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tracing::{info, warn};
 
@@ -141,8 +142,8 @@ impl Inbox {
         inbox
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> proto_runtime::sync::MutexGuard<'_, State> {
+        self.state.lock()
     }
 
     /// Since when the session has no connection, if it has none.

@@ -2,7 +2,6 @@
 //! Mirrors kafka.server.AclApis, and AclAuthorizer.createAcls and deleteAcls.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 
 use broker_common::security::{
     AclEntry, AclFilter, LITERAL_CHANGES, Operation, PatternType, Permission, Principal, Resource,
@@ -21,6 +20,7 @@ use proto::kafka::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
+use proto_runtime::sync::Mutex;
 
 use super::side_by_side::join_each;
 use super::stall_timer::StallTimer;
@@ -285,7 +285,7 @@ async fn delete_matching(
     // The ACLs of all attempts count, because an attempt may have deleted them without an answer.
     let found = Mutex::new(BTreeSet::new());
     let remove = |entries: &mut Vec<AclEntry>| {
-        let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut found = found.lock();
         entries.retain(|entry| {
             let finder = filters.iter().find(|(_, filter)| filter.matches_entry(entry));
             found.extend(finder.map(|(at, _)| (*at, entry.clone())));
@@ -294,7 +294,7 @@ async fn delete_matching(
     };
 
     let done = timer.repeat(|| update_acls(call, resource, remove)).await;
-    (found.into_inner().unwrap_or_else(PoisonError::into_inner), done)
+    (found.into_inner(), done)
 }
 
 fn delete_filter(asked: &DeleteAclsFilter) -> Result<AclFilter, Refusal> {

@@ -2,7 +2,6 @@
 //! there, as it does for topics that tools write. Mirrors ZkAdminManager.createTopics.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use broker_common::config::describe::describe_topic;
 use broker_common::config::{TopicConfig, TopicOverrides};
@@ -15,6 +14,7 @@ use proto::kafka::messages::create_topics::{
     CreateTopicsResponse,
 };
 use proto::kafka::{ErrorCode, Refusal, Str};
+use proto_runtime::sync::{Mutex, MutexGuard};
 
 use super::placement::Placement;
 use super::side_by_side::join_each;
@@ -37,7 +37,7 @@ struct Creation {
 
 impl Creation {
     fn accepted(&self) -> MutexGuard<'_, HashMap<String, Str>> {
-        self.accepted.lock().unwrap_or_else(PoisonError::into_inner)
+        self.accepted.lock()
     }
 }
 

@@ -1,7 +1,6 @@
 //! FindCoordinator: the leader of the partition that a group or a transactional id belongs to. Its topic is created when
 //! it is first asked for. Mirrors KafkaApis.handleFindCoordinatorRequest.
 
-use std::sync::PoisonError;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use broker_cluster::coordinator::partition_for;
@@ -271,7 +270,7 @@ fn warn_of_dead_coordinator(
         "{topic}-{partition} has {what} {name}, is on broker {first}, and that broker is not alive"
     );
     let logged = broker.coordinators.logged_dead.lock();
-    if logged.unwrap_or_else(PoisonError::into_inner).insert(*first) {
+    if logged.insert(*first) {
         warn!(
             "{why}: this {word} and others wait (COORDINATOR_NOT_AVAILABLE) until broker {first} is started. If its \
              broker.id was changed, give it {first} again"

@@ -6,12 +6,12 @@
 //! The requests of a connection may end in any order. So one that has found a gap waits for the results of the earlier ones.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use broker_common::names::TopicPartition;
 use broker_storage::partition::claims::MAX_IN_FLIGHT;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::produce::ProduceResponse;
+use proto_runtime::sync::Mutex;
 use tokio::sync::Notify;
 
 /// A partition stays listed if its producer has gone to another leader.
@@ -45,13 +45,9 @@ struct Unacknowledged {
 }
 
 impl Gaps {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Numbers a request. It must reach [`Self::finish`], unless it closes its connection.
     pub(super) fn begin(&self) -> RequestNumber {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let request = RequestNumber(state.last.0 + 1);
         state.last = request;
         state.open.push_back(request);
@@ -62,7 +58,7 @@ impl Gaps {
     pub(super) async fn wait_for_earlier(&self, request: RequestNumber) {
         loop {
             let has_result = self.has_result.notified();
-            if self.lock().open.front().is_none_or(|oldest| *oldest >= request) {
+            if self.state.lock().open.front().is_none_or(|oldest| *oldest >= request) {
                 return;
             }
             has_result.await;
@@ -71,7 +67,7 @@ impl Gaps {
 
     /// Records the results of a request, and replaces the errors of the gaps that are to be hidden.
     pub(super) fn finish(&self, request: RequestNumber, response: &mut ProduceResponse) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Ok(index) = state.open.binary_search(&request) {
             state.open.remove(index);
         }

@@ -1,10 +1,10 @@
 //! Applies the rules of [`broker_cluster::txn::connections`] to the requests of transactions. The handlers authorize them first.
 
 use std::sync::atomic::Ordering;
-use std::sync::{MutexGuard, PoisonError};
 
 use broker_cluster::txn::connections::{ProducerConnections, Purpose, Sender};
 use broker_cluster::txn::effect::Producer;
+use proto_runtime::sync::MutexGuard;
 use tracing::info;
 
 use super::Call;
@@ -51,6 +51,6 @@ impl Call {
     }
 
     fn lock_connections(&self) -> MutexGuard<'_, ProducerConnections> {
-        self.broker.coordinators.producer_connections.lock().unwrap_or_else(PoisonError::into_inner)
+        self.broker.coordinators.producer_connections.lock()
     }
 }

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use broker_cluster::txn::connections::ConnectionId;
 use broker_common::security::{PeerAccess, Principal};
 use broker_storage::metrics::SoftwareCount;
 use broker_storage::shard::Burst;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
@@ -111,20 +112,20 @@ impl Peer {
     pub fn access(&self) -> MutexGuard<'_, PeerAccess> {
         let new = || PeerAccess::new(self.principal.clone(), self.address.ip());
         let access = self.access.get_or_init(|| Box::new(Mutex::new(new())));
-        access.lock().unwrap_or_else(PoisonError::into_inner)
+        access.lock()
     }
 
     pub(super) fn senders(&self) -> MutexGuard<'_, Senders> {
-        self.senders.lock().unwrap_or_else(PoisonError::into_inner)
+        self.senders.lock()
     }
 
     pub(super) fn burst(&self) -> Option<Burst> {
-        self.burst.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.burst.lock().clone()
     }
 
     /// Sets the burst of the next appends, and returns the former one.
     pub fn replace_burst(&self, burst: Option<Burst>) -> Option<Burst> {
-        std::mem::replace(&mut self.burst.lock().unwrap_or_else(PoisonError::into_inner), burst)
+        std::mem::replace(&mut self.burst.lock(), burst)
     }
 
     /// Nothing is read from it, and no further request begun, before this millisecond. Whether that is later than before.

@@ -2,11 +2,12 @@
 //! when it makes no progress, and not when it is long. A request without a timeout waits while its connection is open.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::java_errors::explain;
 use proto::kafka::{ErrorCode, Refusal};
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Peer;
@@ -116,7 +117,7 @@ impl StallTimer {
     }
 
     fn deadline(&self) -> MutexGuard<'_, Instant> {
-        self.deadline.lock().unwrap_or_else(PoisonError::into_inner)
+        self.deadline.lock()
     }
 
     fn refusal(&self) -> Refusal {

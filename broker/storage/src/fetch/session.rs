@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::LONGEST_TOPIC;
@@ -19,6 +19,7 @@ use broker_common::security::Principal;
 use indexmap::IndexMap;
 use proto::kafka::messages::fetch::{FetchPartition, FetchRequest, PartitionData};
 use proto::kafka::{ErrorCode, Str, Uuid};
+use proto_runtime::sync::Mutex;
 use slab::Slab;
 
 use super::session_cache::Cache;
@@ -285,10 +286,6 @@ fn next_epoch(epoch: i32) -> i32 {
     epoch.checked_add(1).unwrap_or(1)
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Session part of a fetch request.
 #[derive(Debug)]
 pub enum Context {
@@ -321,7 +318,7 @@ impl Context {
             let found = found.into_iter().map(|(_, found)| found);
             return read.into_iter().zip(found).collect();
         };
-        let session = lock(session);
+        let session = session.lock();
         found.retain(|(slot, _)| session.epoch == *epoch && session.slots.contains(*slot));
         found.sort_unstable_by_key(|(slot, _)| session.slots[*slot].turn);
         let pair = |(slot, found): (Slot, Found)| (session.slots[slot].wanted.clone(), found);
@@ -331,7 +328,7 @@ impl Context {
     /// Leaves the session as it is, for a request that gets no answers. A new session does not begin.
     pub fn without_answers(self) -> Self {
         match self {
-            Self::Incremental { session, .. } => Self::Unanswered(lock(&session).id),
+            Self::Incremental { session, .. } => Self::Unanswered(session.lock().id),
             Self::Full { .. } => Self::Sessionless,
             other => other,
         }
@@ -388,7 +385,7 @@ pub struct SessionMetrics {
 
 impl FetchSessions {
     pub fn metrics(&self) -> SessionMetrics {
-        let cache = lock(&self.cache);
+        let cache = self.cache.lock();
         SessionMetrics {
             sessions: cache.entries.len(),
             partitions: cache.partitions,
@@ -417,7 +414,7 @@ impl FetchSessions {
         let may_stay = !wanted.iter().any(Wanted::is_impossible);
         if epoch == INITIAL_EPOCH || epoch == FINAL_EPOCH {
             if id != NO_SESSION {
-                lock(&self.cache).remove(id);
+                self.cache.lock().remove(id);
             }
             let context = |round: &Round| {
                 if epoch == INITIAL_EPOCH && may_stay {
@@ -430,14 +427,14 @@ impl FetchSessions {
         }
 
         if !may_stay {
-            lock(&self.cache).remove(id);
+            self.cache.lock().remove(id);
         }
 
-        let Some(session) = lock(&self.cache).get(id) else {
+        let Some(session) = self.cache.lock().get(id) else {
             return BegunFetch::refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         };
 
-        let mut state = lock(&session);
+        let mut state = session.lock();
         // The id of an evicted session may be given again. One follower's offsets must not count as another's.
         if state.conditions.follower_id() != conditions.follower_id() {
             return BegunFetch::refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
@@ -459,7 +456,7 @@ impl FetchSessions {
         let forgotten = forgotten.collect();
         if state.slots.is_empty() {
             drop(state);
-            lock(&self.cache).remove(id);
+            self.cache.lock().remove(id);
             return BegunFetch::full(|_| Context::Sessionless, sessionless.unwrap_or_default());
         }
 
@@ -468,7 +465,7 @@ impl FetchSessions {
         let epoch = state.epoch;
         let round = state.begin_round(conditions, forgotten, image, &mut wanted);
         drop(state);
-        if !lock(&self.cache).touch(id, size, now_ms) {
+        if !self.cache.lock().touch(id, size, now_ms) {
             return BegunFetch::refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
 
@@ -494,7 +491,7 @@ impl FetchSessions {
                 (ErrorCode::NONE, id)
             }
             Context::Incremental { session, epoch } => {
-                let mut session = lock(&session);
+                let mut session = session.lock();
                 if session.epoch == epoch {
                     session.is_unanswered = false;
                     answers.retain(|answer| session.record_answer(answer));
@@ -517,7 +514,7 @@ impl FetchSessions {
         answers: &[Answered],
     ) -> i32 {
         let privileged = conditions.follower.is_some();
-        let mut cache = lock(&self.cache);
+        let mut cache = self.cache.lock();
         if !cache.make_room(now_ms, privileged, answers.len()) {
             return NO_SESSION;
         }
@@ -548,7 +545,7 @@ impl FetchSessions {
 
     /// Sessions, and partitions in them, for the metrics.
     pub fn count(&self) -> (usize, usize) {
-        let cache = lock(&self.cache);
+        let cache = self.cache.lock();
         (cache.entries.len(), cache.partitions)
     }
 }

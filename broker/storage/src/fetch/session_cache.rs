@@ -1,7 +1,9 @@
 //! Which fetch sessions there are, and which has to go for another. Mirrors kafka.server.FetchSessionCacheShard.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+
+use proto_runtime::sync::Mutex;
 
 use super::session::{NO_SESSION, Session};
 

@@ -1,11 +1,12 @@
 //! The current image, read without locks, and a way to wait for the next. Mirrors
 //! kafka.server.MetadataCache.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 use proto::kafka::{Str, Uuid};
+use proto_runtime::sync::Mutex;
 use tokio::sync::watch;
 
 use super::image::ClusterImage;
@@ -47,7 +48,7 @@ impl MetadataCache {
     }
 
     fn replace<T>(&self, change: impl FnOnce(&ClusterImage) -> (ClusterImage, T)) -> T {
-        let _updating = self.updating.lock().unwrap_or_else(PoisonError::into_inner);
+        let _updating = self.updating.lock();
         let (next, deleted) = change(&self.image.load());
         self.image.store(Arc::new(next));
         self.changed.send_modify(|version| *version += 1);

@@ -2,8 +2,10 @@
 //! kafka.network.RequestChannel, and the connections by client of org.apache.kafka.common.network.Selector.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use proto_runtime::sync::{Mutex, MutexGuard};
 
 /// Clients choose the names of their software. Beyond these limits a connection counts as unknown.
 const MAX_SOFTWARE_KINDS: usize = 1000;
@@ -48,7 +50,7 @@ impl ConnectionMeters {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Software, u64>> {
-        self.software.lock().unwrap_or_else(PoisonError::into_inner)
+        self.software.lock()
     }
 }
 

@@ -2,9 +2,10 @@
 //! org.apache.kafka.common.network.Selector.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use proto_runtime::sync::Mutex;
 use proto_security::tls::Acceptor;
 use tokio::sync::Semaphore;
 
@@ -75,7 +76,7 @@ impl Listeners {
     /// The meters of a listener that begins to serve.
     pub fn register(&self, name: &Arc<str>) -> Arc<ListenerMeters> {
         let meters = Arc::<ListenerMeters>::default();
-        self.lock().push((name.clone(), meters.clone()));
+        self.all.lock().push((name.clone(), meters.clone()));
         meters
     }
 
@@ -98,10 +99,6 @@ impl Listeners {
     }
 
     pub fn all(&self) -> ByName {
-        self.lock().clone()
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, ByName> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+        self.all.lock().clone()
     }
 }

@@ -2,9 +2,9 @@
 //! of kafka.network.Processor and kafka.server.KafkaRequestHandlerPool.
 #![allow(clippy::disallowed_methods, reason = "measures how busy threads are")]
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use proto_runtime::sync::Mutex;
 use tokio::runtime::RuntimeMetrics;
 
 /// Over a shorter time a share means little.
@@ -39,7 +39,7 @@ impl ThreadMeters {
     pub fn set_runtimes(&self, runtimes: Vec<RuntimeMetrics>) {
         let now = Instant::now();
         let busy = busy_times(&runtimes);
-        let mut watched = self.lock();
+        let mut watched = self.0.lock();
         *watched = Some(Watched {
             began: watched.as_ref().map_or(now, |watched| watched.began),
             since: now,
@@ -51,21 +51,17 @@ impl ThreadMeters {
 
     /// Average idle time of a thread since its start.
     pub fn idle_time(&self) -> Option<Duration> {
-        self.lock().as_ref().map(Watched::idle_time)
+        self.0.lock().as_ref().map(Watched::idle_time)
     }
 
     /// Time over which [`Self::idle_time`] has counted.
     pub fn age(&self) -> Option<Duration> {
-        self.lock().as_ref().map(|watched| watched.began.elapsed())
+        self.0.lock().as_ref().map(|watched| watched.began.elapsed())
     }
 
     /// The idle share of each thread since it was last asked.
     pub fn idle_ratios(&self) -> Vec<f64> {
-        self.lock().as_mut().map_or_else(Vec::new, Watched::idle_ratios)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Watched>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().as_mut().map_or_else(Vec::new, Watched::idle_ratios)
     }
 }
 

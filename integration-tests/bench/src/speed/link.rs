@@ -6,11 +6,12 @@ use std::collections::VecDeque;
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::AsFd;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use nix::poll::{PollFd, PollFlags, ppoll};
+use proto_runtime::sync::Mutex;
 
 use crate::measure::sleep_until;
 
@@ -24,11 +25,11 @@ pub(super) struct RoundTrip(Arc<Mutex<Duration>>);
 
 impl RoundTrip {
     pub(super) fn set(&self, time: Duration) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = time;
+        *self.0.lock() = time;
     }
 
     fn one_way(&self) -> Duration {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) / 2
+        *self.0.lock() / 2
     }
 }
 

@@ -7,10 +7,10 @@ use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use harness::proc::{Finished, Port, binary, exchange, repo_root, run, target_dir};
+use proto_runtime::sync::{Mutex, MutexGuard};
 
 use crate::healthy::{assert_no_finding, assert_no_warning};
 
@@ -33,7 +33,7 @@ struct Machine {
 impl Machine {
     fn new(programs: &[(&str, &str)]) -> Self {
         let machine = Self {
-            _one: ONE.lock().unwrap_or_else(PoisonError::into_inner),
+            _one: ONE.lock(),
             // The servers warn of data in /tmp.
             dir: tempfile::tempdir_in(target_dir()).unwrap(),
         };

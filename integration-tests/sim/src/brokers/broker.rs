@@ -3,8 +3,8 @@
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use broker_cluster::controller::request::ControllerRequest;
@@ -29,6 +29,7 @@ use proto::kafka::ErrorCode;
 use proto::records::Origin;
 use proto_client::zk_client::Credentials;
 use proto_runtime::process::pause;
+use proto_runtime::sync::Mutex;
 use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::sync::{oneshot, watch};
 
@@ -590,7 +591,7 @@ impl World {
         };
         let (done, partition) = (process.appended.clone(), item.partition.clone());
         let when = move |appended: Vec<Appended>| {
-            let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut done = done.lock();
             done.extend(appended.into_iter().map(|one| (who, partition.clone(), one)));
         };
         let shard = &mut process.shard;
@@ -602,7 +603,7 @@ impl World {
             return false;
         };
         let appended = process.appended.clone();
-        let done = std::mem::take(&mut *appended.lock().unwrap_or_else(PoisonError::into_inner));
+        let done = std::mem::take(&mut *appended.lock());
         let is_busy = !done.is_empty();
         if is_busy {
             // what is committed is looked at first

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
@@ -19,6 +19,7 @@ use proto::kafka::{
 };
 use proto_runtime::net::resolver;
 use proto_runtime::net::silence::SilenceWatch;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use proto_security::SharedError;
 use proto_security::tls::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -488,7 +489,7 @@ async fn dial(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
 pub(super) type Waiting = Mutex<VecDeque<(i32, oneshot::Sender<Bytes>)>>;
 
 pub(super) fn lock(waiting: &Waiting) -> MutexGuard<'_, VecDeque<(i32, oneshot::Sender<Bytes>)>> {
-    waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    waiting.lock()
 }
 
 /// Reasons for the end of a connection, known before any caller is notified.

@@ -3,9 +3,9 @@
 #![allow(clippy::disallowed_methods, reason = "a driver: waits by the clock")]
 
 use std::pin::pin;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use proto_runtime::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
 #[derive(Debug, Default)]
@@ -15,7 +15,7 @@ impl ThrottleDelay {
     /// Holds the connection for `wait` from now, unless it is held for longer already. Returns the time added.
     pub(super) fn extend(&self, wait: Duration) -> Duration {
         let now = Instant::now();
-        let mut until = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut until = self.0.lock();
         let known = until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
         if wait > known {
             *until = now.checked_add(wait);
@@ -24,7 +24,7 @@ impl ThrottleDelay {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock()
     }
 
     pub(super) fn remaining(&self) -> Duration {

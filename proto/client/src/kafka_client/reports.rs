@@ -4,10 +4,11 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use proto::kafka::ErrorCode;
+use proto_runtime::sync::Mutex;
 use tokio::time::timeout;
 
 /// The reason why a producer has given up on records.
@@ -56,7 +57,7 @@ struct User {
 
 impl User {
     fn is_due(&self, line: &str) -> bool {
-        let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reported = self.reported.lock();
         reported.is_due(line)
     }
 }
@@ -87,7 +88,7 @@ impl WaitReporter {
         let Some(user) = &self.0 else {
             return;
         };
-        let mut held = user.held.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = user.held.lock();
         *held += wait;
         if *held >= user.moment && user.is_due("a quota") {
             let wait = std::mem::take(&mut *held).as_secs_f64();

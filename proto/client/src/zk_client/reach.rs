@@ -2,9 +2,9 @@
 //! not answer. Decides nothing.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use proto::zk::client::Server;
+use proto_runtime::sync::Mutex;
 
 /// Shared by a client's task and its handles.
 #[derive(Debug, Default)]
@@ -19,35 +19,31 @@ struct Known {
 }
 
 impl ConnectHistory {
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn record_attempt(&self, server: &Server) {
-        self.lock().trying = Some(server.to_string());
+        self.0.lock().trying = Some(server.to_string());
     }
 
     pub(super) fn record_failure(&self, why: impl ToString) {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         if let Some(server) = known.trying.clone() {
             known.failures.insert(server, why.to_string());
         }
     }
 
     pub(super) fn record_connected(&self) {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         known.connected = known.trying.clone();
         known.failures.clear();
     }
 
     /// The server of the last connection that stood.
     pub fn connected_server(&self) -> Option<String> {
-        self.lock().connected.clone()
+        self.0.lock().connected.clone()
     }
 
     /// `host:port: why` of each server that has failed since the last connection that stood.
     pub fn describe_failures(&self) -> String {
-        let known = self.lock();
+        let known = self.0.lock();
         let failures: Vec<_> =
             known.failures.iter().map(|(s, why)| format!("{s}: {why}")).collect();
         failures.join("; ")

@@ -14,13 +14,15 @@ use std::borrow::Cow;
 use std::fmt::{self, Write as _};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use proto::escape;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+
+use crate::sync::RwLock;
 
 pub use config::{ConfigError, Console, LogConfig};
 pub use hidden::{hide, without_hidden};
@@ -123,23 +125,19 @@ static LEVELS: OnceLock<Levels> = OnceLock::new();
 
 /// The levels of now; the defaults before logging is set up.
 pub fn levels() -> LogConfig {
-    let now = LEVELS.get().map(|levels| read(&levels.now).clone());
+    let now = LEVELS.get().map(|levels| levels.now.read().clone());
     now.unwrap_or_default()
 }
 
 /// Changes levels for as long as the process runs. `change` gets those of now and those of logging.yaml.
 pub fn change_levels(change: impl FnOnce(&mut LogConfig, &LogConfig)) {
     if let Some(levels) = LEVELS.get() {
-        let mut now = levels.now.write().unwrap_or_else(PoisonError::into_inner);
+        let mut now = levels.now.write();
         change(&mut now, &levels.written);
         drop(now);
         // places that log remember whether they do
         tracing::callsite::rebuild_interest_cache();
     }
-}
-
-fn read(levels: &RwLock<LogConfig>) -> RwLockReadGuard<'_, LogConfig> {
-    levels.read().unwrap_or_else(PoisonError::into_inner)
 }
 
 struct Lines {
@@ -198,11 +196,11 @@ fn dropped_lines_warning(pattern: &Pattern, count: u64) -> String {
 
 impl<S: Subscriber> Layer<S> for Lines {
     fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
-        *metadata.level() <= read(&self.levels).effective_level(&published_name(metadata.target()))
+        *metadata.level() <= self.levels.read().effective_level(&published_name(metadata.target()))
     }
 
     fn max_level_hint(&self) -> Option<tracing::level_filters::LevelFilter> {
-        Some(read(&self.levels).most_verbose().into())
+        Some(self.levels.read().most_verbose().into())
     }
 
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {

@@ -4,8 +4,10 @@
 //! before a crash.
 
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use crate::sync::{Condvar, Mutex, MutexGuard};
 
 /// Bytes of lines that may wait. Further lines are dropped and counted.
 const MAX_QUEUED_BYTES: usize = 8 << 20;
@@ -54,12 +56,11 @@ impl LineQueue {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn write_next(&self, write: &mut impl FnMut(&[Line], u64)) {
-        let waited = self.has_lines.wait_while(self.lock(), |state| state.lines.is_empty());
-        let mut state = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.has_lines.wait_while(self.lock(), |state| state.lines.is_empty());
         let lines = std::mem::take(&mut state.lines);
         let dropped = std::mem::take(&mut state.dropped);
         state.bytes = 0;
@@ -99,8 +100,7 @@ impl LineQueue {
 
     fn wait_for<'a>(&self, state: MutexGuard<'a, State>, limit: Duration) -> MutexGuard<'a, State> {
         let number = state.queued;
-        let waited = self.has_written.wait_timeout_while(state, limit, |now| now.written < number);
-        waited.unwrap_or_else(PoisonError::into_inner).0
+        self.has_written.wait_timeout_while(state, limit, |now| now.written < number)
     }
 }
 

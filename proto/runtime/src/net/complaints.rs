@@ -3,8 +3,9 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+use crate::sync::Mutex;
 
 const PAUSE: Duration = Duration::from_secs(60);
 /// Lines a minute, whatever clients do.
@@ -17,7 +18,7 @@ pub struct Complaints(Mutex<HashMap<(IpAddr, String), Instant>>);
 impl Complaints {
     /// Whether a line with this reason is to be logged now.
     pub fn may_complain(&self, client: IpAddr, why: &str) -> bool {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         let now = Instant::now();
         known.retain(|_, logged| now.duration_since(*logged) < PAUSE);
         if known.len() >= MAX_LINES || known.contains_key(&(client, why.to_owned())) {

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::net::names::{confirmed_name, ipv4_first};
+use crate::sync::{Mutex, MutexGuard};
 
 /// A name that has had an answer waits for a newer one this long.
 const NEWER_ANSWER_WAIT: Duration = Duration::from_millis(250);
@@ -48,7 +49,7 @@ pub async fn look_up_name(address: IpAddr) -> Option<String> {
     static LOOKUPS: Mutex<BTreeMap<IpAddr, NameAnswer>> = Mutex::new(BTreeMap::new());
 
     let mut answer = {
-        let mut lookups = LOOKUPS.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lookups = LOOKUPS.lock();
         lookups.retain(|_, answer| {
             let answer = answer.borrow();
             answer.as_ref().is_none_or(|(_, at)| at.elapsed() < NAME_LIFETIME)
@@ -214,7 +215,7 @@ impl Resolver {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Name>> {
-        self.names.lock().unwrap_or_else(PoisonError::into_inner)
+        self.names.lock()
     }
 }
 
@@ -233,7 +234,7 @@ mod tests {
         let counted = count.clone();
         let resolver = Resolver::new(move |_| {
             counted.fetch_add(1, Ordering::AcqRel);
-            let answer = answers.lock().unwrap().recv().ok().flatten();
+            let answer = answers.lock().recv().ok().flatten();
             let ip: IpAddr = answer.ok_or_else(|| io::Error::other("no answer"))?.parse().unwrap();
             Ok(vec![SocketAddr::new(ip, 0)])
         });

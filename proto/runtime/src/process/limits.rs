@@ -5,12 +5,12 @@
 #![allow(clippy::disallowed_methods, reason = "reads a clock")]
 
 use std::os::fd::AsRawFd;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 use super::runner::Runner;
+use crate::sync::Mutex;
 
 /// Limit on open files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,7 +77,7 @@ impl Descriptors {
 
     /// The warning about clients that are turned away, when it is due.
     pub fn warning_if_due(&self) -> Option<String> {
-        let mut last_warning = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_warning = self.last_warning.lock();
         if last_warning.is_some_and(|at| at.elapsed() < WARN_AGAIN_AFTER) {
             return None;
         }

@@ -5,12 +5,12 @@
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Builder;
 
 use crate::process::signals::Interrupt;
+use crate::sync::{Mutex, MutexGuard};
 
 /// Time between two updates of the line, and before the first one.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -45,7 +45,7 @@ static DONE: AtomicU64 = AtomicU64::new(0);
 static STATE: Mutex<State> = Mutex::new(State { step: None, advice: String::new(), columns: 0 });
 
 fn lock() -> MutexGuard<'static, State> {
-    STATE.lock().unwrap_or_else(PoisonError::into_inner)
+    STATE.lock()
 }
 
 /// Begins to show the steps, if standard error is a terminal. From here on, SIGINT, SIGTERM and SIGHUP print `Interrupted.`

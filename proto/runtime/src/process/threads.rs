@@ -2,11 +2,12 @@
 #![allow(clippy::disallowed_methods, reason = "starts threads")]
 
 use std::io::{self, Write};
-use std::sync::RwLock;
 use std::thread;
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
+
+use crate::sync::RwLock;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// The tries of one minute.

@@ -8,10 +8,11 @@ mod machine;
 
 use std::fmt::Display;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::sync::{Condvar, Mutex, MutexGuard};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -111,7 +112,7 @@ impl<S: Source> Owner<S> {
             if let Some(taken) = self.try_take(&mut state) {
                 return taken;
             }
-            state = self.0.answered.wait(state).unwrap_or_else(PoisonError::into_inner);
+            state = self.0.answered.wait(state);
         }
     }
 
@@ -157,7 +158,7 @@ impl<S: Source> Lease<S> {
 
 impl<S: Source> Shared<S> {
     fn lock(&self) -> MutexGuard<'_, State<S>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn now(&self) -> Time {

@@ -7,9 +7,10 @@
 //! Only the first step of each side waits, for a KDC or for files. It runs on a thread of its own.
 
 use std::fmt;
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock};
 
 use proto::zk::client::{Exchange, ExchangeError};
+use proto_runtime::sync::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::account::Origin;
@@ -29,7 +30,7 @@ static CLIENT_THREADS: Mutex<Vec<(Account, Service, Arc<Semaphore>)>> = Mutex::n
 static SERVER_THREADS: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(4)));
 
 fn client_thread(account: &Account, service: &Service) -> Arc<Semaphore> {
-    let mut threads = CLIENT_THREADS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut threads = CLIENT_THREADS.lock();
     threads.retain(|(.., thread)| Arc::strong_count(thread) > 1);
 
     let found = threads.iter().find(|(client, server, _)| client == account && server == service);

@@ -2,10 +2,11 @@
 //! sections name them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use proto_runtime::process::java_options::read_file;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use sha2::{Digest, Sha256};
 
 use super::KerberosError;
@@ -41,7 +42,7 @@ fn find_owner(principal: &str, path: &str) -> Arc<Owner<Keytab>> {
     let realm = realm.map_or_else(String::new, |realm| format!("@{realm}"));
     let keytab = Keytab { principal: format!("{principal}{realm}"), path: path.to_owned() };
 
-    let mut owners = OWNERS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut owners = OWNERS.lock();
     let create = |keytab: &Keytab| Arc::new(Owner::new(keytab.clone(), Policy::FOR_TICKETS));
     owners.entry(keytab).or_insert_with_key(create).clone()
 }
@@ -70,7 +71,7 @@ impl Tickets {
     }
 
     fn servers(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.servers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.servers.lock()
     }
 
     /// Records that the cache has a ticket for this server.

@@ -3,9 +3,9 @@
 #![allow(clippy::disallowed_methods, reason = "reads the clock")]
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use proto_runtime::sync::Mutex;
 use tracing::debug;
 
 use super::KerberosError;
@@ -32,7 +32,7 @@ impl UserCache {
 
     /// Removes the ticket that a server has refused, so that the next login gets a new one. It asks no KDC.
     pub(super) fn report_refusal(&self, server: &str) {
-        let mut removals = REMOVALS.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut removals = REMOVALS.lock();
         removals.retain(|_, removed| removed.elapsed() < PEER_REFUSAL_INTERVAL);
         let key = (self.clone(), server.to_owned());
         if removals.contains_key(&key) {

@@ -1,12 +1,13 @@
 //! Key sets, claims and URLs, also damaged ones.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use proto::java::jaas::parse_value;
 use proto::sasl::jwt::{ClaimRules, Jwt, SignatureError};
 use proto::sasl::{UnsecuredLogin, UnsecuredValidator};
+use proto_runtime::sync::Mutex;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -265,7 +266,7 @@ async fn start_server() -> (String, Heads) {
                 None if target.ends_with(":2") => "407 Who\r\n\r\n".to_owned(),
                 None => "200 \r\n\r\nbody".to_owned(),
             };
-            seen.lock().unwrap().push(head);
+            seen.lock().push(head);
             stream.write_all(format!("HTTP/1.0 {answer}").as_bytes()).await.unwrap();
         }
     });
@@ -293,7 +294,7 @@ async fn redirects_take_no_secret_to_another_server() {
         async |path: &str, form, allowed| read(&format!("{own}{path}"), form, "", allowed).await;
 
     assert_eq!(read("/to/307//token", Some("form"), None).await, "body");
-    let head = own_heads.lock().unwrap().pop().unwrap();
+    let head = own_heads.lock().pop().unwrap();
     assert!(head.starts_with("post /token ") && head.contains("authorization: secret"), "{head}");
 
     let (away, keys) = (format!("/to/302/{other}/keys"), format!("{other}/keys"));
@@ -306,10 +307,10 @@ async fn redirects_take_no_secret_to_another_server() {
         let error = read(path, form, allowed).await;
         assert!(error.contains(part), "{error}");
     }
-    assert!(other_heads.lock().unwrap().is_empty());
+    assert!(other_heads.lock().is_empty());
 
     assert_eq!(read(&away, None, Some(&keys)).await, "body");
-    let head = other_heads.lock().unwrap().pop().unwrap();
+    let head = other_heads.lock().pop().unwrap();
     assert!(head.starts_with("get /keys ") && !head.contains("secret"), "{head}");
 }
 
@@ -320,7 +321,7 @@ async fn proxy_gets_the_whole_url_or_a_request_for_a_tunnel() {
     let options = format!("-DproxyHost=127.0.0.1 -DproxyPort={port} -Dhttp.nonProxyHosts=");
 
     assert_eq!(read("http://127.0.0.1:1/keys", None, &options, None).await, "body");
-    let head = heads.lock().unwrap().pop().unwrap();
+    let head = heads.lock().pop().unwrap();
     assert!(head.starts_with("get http://127.0.0.1:1/keys "), "{head}");
 
     let mut stream = TcpStream::connect(format!("127.0.0.1:{port}")).await.unwrap();
@@ -328,7 +329,7 @@ async fn proxy_gets_the_whole_url_or_a_request_for_a_tunnel() {
     let mut behind_head = String::new();
     stream.read_to_string(&mut behind_head).await.unwrap();
     assert_eq!(behind_head, "body");
-    assert!(heads.lock().unwrap().pop().unwrap().starts_with("connect localhost:443 "));
+    assert!(heads.lock().pop().unwrap().starts_with("connect localhost:443 "));
 
     let mut stream = TcpStream::connect(format!("127.0.0.1:{port}")).await.unwrap();
     let refused = open_tunnel(&mut stream, &"https://localhost:2/".parse().unwrap()).await;

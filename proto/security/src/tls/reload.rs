@@ -2,11 +2,12 @@
 //! the links that Kubernetes swaps). Bad files leave the previous configuration in use. A new certificate that would not work
 //! leaves only the previous one in use, and each look judges it again. Each look also chooses again among several keys.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::sync::Mutex;
 use ring::digest::{Context, SHA256};
 use rustls::pki_types::CertificateDer;
 use rustls::sign::CertifiedKey;
@@ -132,10 +133,6 @@ impl<C: Send + Sync + 'static> Live<C> {
         current.own.iter().map(|own| own.days_left(now)).min()
     }
 
-    fn clients(&self) -> MutexGuard<'_, Clients> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records the end of an accepted client's certificate, and returns its subject.
     pub(super) fn record_client(&self, certificate: &CertificateDer<'_>) -> Option<String> {
         let fields = Fields::read(certificate)?;
@@ -143,19 +140,19 @@ impl<C: Send + Sync + 'static> Live<C> {
         // Another server of this cluster warns for itself. Its connections outlast a renewal, which this side would not see.
         let has_same_issuer = |own: &Summary| own.issuer == format_name(fields.issuer);
         if !(fields.is_for_servers() && self.current.load().own.iter().any(has_same_issuer)) {
-            self.clients().record(&subject, fields.not_after());
+            self.clients.lock().record(&subject, fields.not_after());
         }
         Some(subject)
     }
 
     /// Whole days until the certificates of clients end, each with its subject.
     pub fn client_days_left(&self) -> Vec<(i64, String)> {
-        self.clients().days_left(now())
+        self.clients.lock().days_left(now())
     }
 
     /// Reads the stores of `settings` now. After an error the former certificates stay in use.
     pub fn reload(&self, settings: Settings) -> Result<(), TlsError> {
-        let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut watched = self.watched.lock();
         let digest = hash_files(&settings);
         self.install(read(&self.name, &settings)?, &mut watched)?;
         watched.digest = digest;
@@ -224,7 +221,7 @@ impl<C: Send + Sync + 'static> Live<C> {
 
     /// Reads the files again if one of them has changed. True when a new configuration is in use.
     pub fn reload_if_changed(&self) -> bool {
-        let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut watched = self.watched.lock();
         let digest = hash_files(&watched.settings);
         let mut is_new = false;
         if digest != watched.digest {
@@ -261,7 +258,7 @@ impl<C: Send + Sync + 'static> Live<C> {
             tracing::warn!("{}: {line}", self.name);
         }
 
-        let due = self.clients().take_due(now());
+        let due = self.clients.lock().take_due(now());
         for (subject, not_after) in due {
             let subject = proto::escape::line(&subject);
             let day = super::format_date(not_after);

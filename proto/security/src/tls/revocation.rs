@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use hyper_util::rt::TokioIo;
 use proto::java::text::is_word;
 use proto_runtime::net::resolver;
 use proto_runtime::process::java_options::CHECK_REVOCATION;
+use proto_runtime::sync::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
@@ -102,7 +103,7 @@ pub(super) struct Fetcher {
 impl Fetcher {
     /// The result of a recent fetch.
     pub(super) fn cached(&self, url: &str) -> Option<Fetched> {
-        let outcome = self.lock().get(url)?.borrow().clone();
+        let outcome = self.urls.lock().get(url)?.borrow().clone();
         outcome.and_then(|(fetched, end)| (Instant::now() < end).then_some(fetched))
     }
 
@@ -117,7 +118,7 @@ impl Fetcher {
 
     /// The fetch is a task of its own, which continues when the first client gives up.
     fn start(&self, url: &str) -> Result<watch::Receiver<Outcome>, Obstacle> {
-        let mut urls = self.lock();
+        let mut urls = self.urls.lock();
         let now = Instant::now();
         urls.retain(|_, outcome| {
             let is_running = outcome.has_changed().is_ok();
@@ -144,10 +145,6 @@ impl Fetcher {
             done.send_replace(Some((fetched, Instant::now() + lifetime)));
         });
         Ok(outcome)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, watch::Receiver<Outcome>>> {
-        self.urls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

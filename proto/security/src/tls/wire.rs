@@ -2,8 +2,8 @@
 
 use std::cell::RefCell;
 use std::io::{self, IoSlice};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::net::tcp::OwnedWriteHalf;
 
 use super::records::{Progress, Records};
@@ -105,7 +105,7 @@ impl Wire {
 
 impl TlsWire {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Opens received bytes and gives what they say to `take`.

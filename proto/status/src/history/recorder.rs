@@ -5,8 +5,10 @@
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use proto_runtime::sync::{Condvar, Mutex};
 
 use super::MAX_ENTRIES;
 use super::event::{Entry, Event, Kind};
@@ -95,15 +97,11 @@ impl Recorder {
         recorder
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn record(self: &Arc<Self>, event: Event) {
         let mut hasher = DefaultHasher::new();
         event.hash(&mut hasher);
         let hash = hasher.finish();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
 
         // The stop stays the last event.
         if state.is_closing {
@@ -159,7 +157,7 @@ impl Recorder {
 
     /// Writes until no event is left.
     fn write(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         while !state.unwritten.is_empty() {
             let end = state.next_number;
             let is_last = state.is_closing;
@@ -178,7 +176,7 @@ impl Recorder {
                 );
             }
 
-            state = self.lock();
+            state = self.state.lock();
             state.is_failing = written.is_err();
             let mut pause = RETRY_INTERVAL;
             if written.is_ok() {
@@ -190,8 +188,7 @@ impl Recorder {
                 break;
             }
 
-            let waited = self.changed.wait_timeout_while(state, pause, |state| !state.is_closing);
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            state = self.changed.wait_timeout_while(state, pause, |state| !state.is_closing);
         }
 
         state.unwritten.shrink_to_fit();
@@ -203,11 +200,11 @@ impl Recorder {
         self.record(Event::new(Kind::Stop, "The process stopped in order."));
         self.changed.notify_all();
         let has_writer = |state: &mut State| state.has_writer;
-        drop(self.changed.wait_timeout_while(self.lock(), CLOSE_TIMEOUT, has_writer));
+        drop(self.changed.wait_timeout_while(self.state.lock(), CLOSE_TIMEOUT, has_writer));
     }
 
     pub(super) fn recent(&self, count: usize) -> Vec<Entry> {
-        let state = self.lock();
+        let state = self.state.lock();
         let newest = state.recent.iter().skip(state.recent.len().saturating_sub(count));
         newest.map(|(_, entry)| entry.clone()).collect()
     }
@@ -215,7 +212,7 @@ impl Recorder {
     pub(super) fn search(&self, question: &Question) -> Vec<Entry> {
         // Memory first: a line that is written in between is found twice, and none is missed.
         let copy = |one: &Unwritten| one.line.clone();
-        let unwritten: Vec<String> = self.lock().unwritten.iter().map(copy).collect();
+        let unwritten: Vec<String> = self.state.lock().unwritten.iter().map(copy).collect();
         let mut matches = Matches::new(question, MAX_ENTRIES);
         // Memory still answers when the disk has failed.
         let _ = matches.add_files(&self.folder, 2 * MAX_FILE_BYTES);
@@ -228,7 +225,7 @@ impl Recorder {
     /// Whether the writer runs, and the bytes that wait for it.
     #[cfg(test)]
     pub(super) fn backlog(&self) -> (bool, usize) {
-        let state = self.lock();
+        let state = self.state.lock();
         (state.has_writer, state.unwritten_bytes)
     }
 }

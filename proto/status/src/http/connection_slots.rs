@@ -1,10 +1,11 @@
 //! Slots for connected clients: a bounded number, of which the silent ones make room for one that
 //! asks.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use proto_runtime::sync::Mutex;
 use tokio::sync::Notify;
 
 /// One open connection.
@@ -34,7 +35,7 @@ impl ConnectionSlots {
     pub(super) async fn acquire(self: &Arc<Self>, places: usize) -> Place {
         loop {
             {
-                let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut all = self.all.lock();
                 if all.len() < places {
                     let holder = Arc::new(SlotHolder::default());
                     holder.turn.store(self.next_turn(), Ordering::Release);
@@ -62,7 +63,7 @@ pub(super) struct Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut all = self.slots.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.slots.all.lock();
         all.retain(|holder| !Arc::ptr_eq(holder, &self.holder));
         self.slots.left.notify_one();
     }

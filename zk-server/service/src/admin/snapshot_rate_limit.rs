@@ -1,10 +1,10 @@
 //! Rate limit of the AdminServer's commands `snapshot` and `restore`, with their metrics (Java:
 //! `RateLimiter`).
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use proto_runtime::metrics::Summary;
+use proto_runtime::sync::{Mutex, MutexGuard};
 
 /// Rate limit of the two commands, and their results.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl SnapshotRateLimit {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, SnapshotCommandMetrics> {
-        self.metrics.lock().unwrap_or_else(PoisonError::into_inner)
+        self.metrics.lock()
     }
 }
 
@@ -62,7 +62,7 @@ impl RateLimiter {
     }
 
     pub(crate) fn try_acquire(&self) -> bool {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if state.0.elapsed() > self.interval {
             *state = (Instant::now(), true);
         }

@@ -4,11 +4,12 @@
 use std::collections::HashSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use proto_runtime::logging::STARTUP;
 use proto_runtime::net::listen::{self, Listener, Options};
+use proto_runtime::sync::Mutex;
 use proto_security::tls::{self, finish, is_tls};
 use socket2::SockRef;
 use tokio::net::TcpStream;
@@ -193,7 +194,7 @@ fn log_refusal(refusal: Refusal, peer: SocketAddr, warned: &Mutex<HashSet<IpAddr
     /// Limit of the remembered addresses. The set is cleared when it is full.
     const MAX_REMEMBERED_ADDRESSES: usize = 1000;
 
-    let mut warned = warned.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut warned = warned.lock();
     if warned.len() >= MAX_REMEMBERED_ADDRESSES {
         warned.clear();
     }

@@ -3,9 +3,10 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use proto_runtime::metrics::Counter;
+use proto_runtime::sync::Mutex;
 
 #[derive(Debug)]
 pub struct Admission {
@@ -43,7 +44,7 @@ impl Admission {
     }
 
     pub fn admit(self: &Arc<Self>, address: IpAddr) -> Result<Place, Refusal> {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         let refused = if self.total > 0 && open.total >= self.total {
             Some(Refusal::Total { open: open.total, max: self.total })
         } else {
@@ -65,7 +66,7 @@ impl Admission {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut open = self.admission.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.admission.open.lock();
         open.total -= 1;
         if let Some(held) = open.by_address.get_mut(&self.address) {
             *held -= 1;

@@ -19,12 +19,13 @@
 
 use std::fmt::Debug;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use proto::quorum::QuorumPacket;
 use proto_runtime::metrics::Counter;
 use proto_runtime::process::limits::Descriptors;
+use proto_runtime::sync::Mutex;
 
 use crate::ids::{LinkId, Now, ServerId};
 use crate::peer::{Peer, PeerInput};
@@ -84,11 +85,11 @@ pub struct ClientPortBound(Mutex<Option<SocketAddr>>);
 
 impl ClientPortBound {
     pub fn set(&self, address: Option<SocketAddr>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = address;
+        *self.0.lock() = address;
     }
 
     pub fn address(&self) -> Option<SocketAddr> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock()
     }
 
     pub fn get(&self) -> Option<u16> {

@@ -5,10 +5,11 @@
 use std::collections::{HashMap, VecDeque};
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use proto_runtime::sync::Mutex;
 use proto_security::tls::Wire;
 use tokio::sync::Notify;
 
@@ -50,7 +51,7 @@ impl Backlog {
             return;
         }
 
-        let mut holders = self.0.holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut holders = self.0.holders.lock();
         let count = holders.entry(piece.as_ptr().addr()).or_default();
         *count += 1;
         if *count > 1 {
@@ -63,7 +64,7 @@ impl Backlog {
             return;
         }
 
-        let mut holders = self.0.holders.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut holders = self.0.holders.lock();
         let address = piece.as_ptr().addr();
         if let Some(count) = holders.remove(&address).filter(|count| *count > 1) {
             holders.insert(address, count - 1);
@@ -130,13 +131,9 @@ impl Conn {
         }
     }
 
-    fn out(&self) -> MutexGuard<'_, Outbox> {
-        self.out.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Puts bytes behind those that wait. [`Self::flush`] writes them.
     pub fn queue_bytes(&self, bytes: Bytes) {
-        let mut out = self.out();
+        let mut out = self.out.lock();
         if out.broken || out.closing || bytes.is_empty() {
             return;
         }
@@ -163,7 +160,7 @@ impl Conn {
 
     /// Notes that `unfinished` bytes of an incomplete frame have arrived. Returns false if the client is dropped.
     pub fn track_partial_frame(&self, unfinished: usize) -> bool {
-        let mut out = self.out();
+        let mut out = self.out.lock();
         let bytes = out.bytes;
         out.set(bytes, unfinished);
         self.enforce_backlog_limit(BACKLOG, &mut out);
@@ -190,17 +187,17 @@ impl Conn {
     /// Reports that the socket has accepted nothing for a while. Other connections may need the memory long before it runs
     /// out.
     pub fn on_stalled(&self) {
-        self.enforce_backlog_limit(BACKLOG / 2, &mut self.out());
+        self.enforce_backlog_limit(BACKLOG / 2, &mut self.out.lock());
     }
 
     /// Drops what waits: the client does not take it.
     pub fn abort(&self) {
-        self.out().abort();
+        self.out.lock().abort();
     }
 
     /// Closes the connection after what was queued before.
     pub fn close_when_sent(&self) {
-        self.out().closing = true;
+        self.out.lock().closing = true;
         self.wake.notify_one();
     }
 
@@ -220,7 +217,7 @@ impl Conn {
 
     /// Whether the core must be notified that the bytes it waited for have left.
     pub fn take_drained(&self) -> bool {
-        let few = self.out().bytes < HIGH_WATER;
+        let few = self.out.lock().bytes < HIGH_WATER;
         few && self.has_backpressure.swap(false, Ordering::AcqRel)
     }
 
@@ -230,7 +227,7 @@ impl Conn {
 
     /// Writes as much as the socket takes now.
     pub fn flush(&self) {
-        let mut out = self.out();
+        let mut out = self.out.lock();
         let high = out.bytes >= HIGH_WATER;
         if !out.blocked {
             self.write_queued(&mut out);
@@ -245,7 +242,7 @@ impl Conn {
 
     /// The connection's task reports that the socket takes bytes again.
     pub fn flush_more(&self) {
-        let mut out = self.out();
+        let mut out = self.out.lock();
         out.blocked = false;
         self.write_queued(&mut out);
     }
@@ -282,7 +279,7 @@ impl Conn {
     }
 
     pub fn pending_io(&self) -> Todo {
-        let out = self.out();
+        let out = self.out.lock();
         Todo {
             read: !self.is_paused()
                 && !self.has_backpressure.load(Ordering::Acquire)
@@ -399,7 +396,7 @@ mod tests {
             clients.remove(0);
         }
         assert_eq!(backlog.bytes(), 0);
-        assert!(backlog.0.holders.lock().unwrap().is_empty());
+        assert!(backlog.0.holders.lock().is_empty());
     }
 
     #[tokio::test]

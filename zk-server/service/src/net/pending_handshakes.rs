@@ -4,8 +4,9 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// Connections of one host, and of all, that have not identified themselves. A server does so at once: it
@@ -49,7 +50,7 @@ pub(crate) struct Place {
 
 impl PendingHandshakes {
     fn lock(&self) -> MutexGuard<'_, Places> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+        self.places.lock()
     }
 
     /// Waits until evicted connections are closed, so that they do not use up the last descriptors.
@@ -171,7 +172,7 @@ impl HostWarnings {
 
     /// When a line is due: how many were left out in the minute before.
     fn count_suppressed(&self, host: IpAddr, now_us: u64, why: &str) -> Option<u64> {
-        let mut hosts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hosts = self.0.lock();
         let in_force = |logged: &LoggedHost| now_us < logged.since + WINDOW_US;
         if let Some(known) = hosts.get_mut(&host).filter(|known| in_force(known)) {
             let is_new =
@@ -267,7 +268,7 @@ mod tests {
         for n in 0..1000u32 {
             warnings.count_suppressed(IpAddr::from(n.to_be_bytes()), 8 + WINDOW_US, "");
         }
-        assert_eq!(warnings.0.lock().unwrap().len(), HOSTS);
+        assert_eq!(warnings.0.lock().len(), HOSTS);
     }
 
     #[test]

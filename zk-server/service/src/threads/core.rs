@@ -5,13 +5,14 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 
 use bytes::Bytes;
 use hashbrown::HashMap;
 use proto::quorum::QuorumPacket;
 use proto_runtime::net::complaints::Complaints;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use proto_security::tls::Wire;
 use tokio::sync::{Notify, mpsc, oneshot};
 
@@ -143,8 +144,7 @@ impl Core {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic under the lock stops the process in release builds.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Looks into the server, if one runs; for four-letter words, administration and metrics.

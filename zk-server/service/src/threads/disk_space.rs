@@ -2,10 +2,10 @@
 //! free, or too few inodes.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use proto_runtime::process::disk_space::{DiskState, Shortage, Volume};
+use proto_runtime::sync::Mutex;
 
 #[derive(Debug)]
 pub(super) struct DiskSpace {
@@ -43,10 +43,6 @@ impl DiskSpace {
         Self { folders, min_free, state: Mutex::new(state) }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Whether a full disk ends the server.
     pub(super) fn is_ignored(&self) -> bool {
         self.min_free == Some(0)
@@ -54,12 +50,12 @@ impl DiskSpace {
 
     /// Free bytes, and the shortage of a full disk.
     pub(super) fn free_and_shortage(&self) -> (u64, Option<Shortage>) {
-        let state = self.state();
+        let state = self.state.lock();
         (state.free, state.disk.shortage())
     }
 
     pub(super) fn set_snapshot_size(&self, bytes: u64) {
-        self.state().last_snapshot = bytes;
+        self.state.lock().last_snapshot = bytes;
     }
 
     /// Whether another snapshot as large as the last one fits: one that does not would take the log's room for a while.
@@ -67,7 +63,7 @@ impl DiskSpace {
         if self.is_ignored() {
             return true;
         }
-        let last = self.state().last_snapshot;
+        let last = self.state.lock().last_snapshot;
         let space = self.folders.last().map(|folder| Volume::read(folder));
         !matches!(space, Some(Ok(space)) if space.free_bytes < last)
     }
@@ -88,7 +84,7 @@ impl DiskSpace {
         let spaces =
             self.folders.iter().filter_map(|folder| Some((folder, Volume::read(folder).ok()?)));
         let spaces: Vec<(&PathBuf, Volume)> = spaces.collect();
-        self.state().update(&spaces, self.min_free, Instant::now())
+        self.state.lock().update(&spaces, self.min_free, Instant::now())
     }
 }
 

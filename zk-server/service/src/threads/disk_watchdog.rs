@@ -2,8 +2,10 @@
 //! when they are over. Never gives up on the disk: what waits for it is not acknowledged.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use proto_runtime::sync::Mutex;
 
 use super::log::LogQueue;
 
@@ -25,11 +27,11 @@ impl Waiting {
     }
 
     fn set(&self, since: Option<Instant>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = since;
+        *self.0.lock() = since;
     }
 
     pub(crate) fn since(&self) -> Option<Instant> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock()
     }
 }
 

@@ -1,10 +1,11 @@
 //! Parts of an ensemble's member next to the core: its connections with the other servers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use proto::quorum::QuorumConfig;
 use proto_runtime::metrics::Summary;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::config_diff;
@@ -187,7 +188,7 @@ impl Ensemble {
             self.election.configure(view);
             self.move_clients(view);
             let was_listed = self.is_member(self.me);
-            *self.view.lock().unwrap_or_else(PoisonError::into_inner) = view.clone();
+            *self.view.lock() = view.clone();
             if was_listed && !self.is_member(self.me) {
                 tracing::warn!(
                     "The configuration of the ensemble has no line for this server: it follows without a \
@@ -201,7 +202,7 @@ impl Ensemble {
 
     /// Another address for clients than the configuration before had.
     fn move_clients(&self, view: &View) {
-        let old = self.view.lock().unwrap_or_else(PoisonError::into_inner);
+        let old = self.view.lock();
         let client = |view: &View| view.server(self.me).and_then(|s| s.client.clone());
         let (Some((host, port)), Some(server)) = (client(view), view.server(self.me)) else {
             return;
@@ -226,7 +227,7 @@ impl Ensemble {
     }
 
     pub fn metrics(&self) -> MutexGuard<'_, ElectionMetrics> {
-        self.metrics.lock().unwrap_or_else(PoisonError::into_inner)
+        self.metrics.lock()
     }
 
     /// Counts the member's events.
@@ -246,7 +247,7 @@ impl Ensemble {
             return;
         }
 
-        let mut logged = self.differences.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.differences.lock();
         match config_diff::first_difference(ours.config(), &theirs) {
             None => {
                 logged.remove(&from);
@@ -265,7 +266,7 @@ impl Ensemble {
 
     /// The ids of the servers that vote.
     pub(super) fn format_voters(&self) -> String {
-        let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
+        let view = self.view.lock();
         let servers = view.config().servers.iter().map(|server| ServerId(server.id));
         let voters: Vec<String> =
             servers.filter(|id| view.is_voter(*id)).map(|id| id.to_string()).collect();
@@ -278,19 +279,19 @@ impl Ensemble {
 
     /// The configuration that is in use.
     pub(super) fn view(&self) -> View {
-        let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
+        let view = self.view.lock();
         view.clone()
     }
 
     /// Whether the configuration lists this server.
     pub(super) fn is_member(&self, id: ServerId) -> bool {
-        let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
+        let view = self.view.lock();
         view.server(id).is_some()
     }
 
     /// Name of a server in log lines.
     pub fn describe_server(&self, id: ServerId) -> String {
-        let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
+        let view = self.view.lock();
         match view.server(id).and_then(|server| server.addresses.first()) {
             Some((host, port, _)) => format!("server {id} ({host}:{port})"),
             None => format!("server {id}"),

@@ -1,8 +1,6 @@
 //! Log lines for the events of the pure machines, in the words that operators of Java's servers look for, and their entries in
 //! the history.
 
-use std::sync::PoisonError;
-
 use proto_runtime::format::text;
 use proto_status::history::{self, Kind};
 
@@ -53,8 +51,7 @@ fn record_role(event: &PeerEvent, ensemble: &Ensemble, now: Now) {
     if matches!(event, PeerEvent::Server(_)) {
         return;
     }
-    let report = ensemble.leader_report.lock();
-    let mut report = report.unwrap_or_else(PoisonError::into_inner);
+    let mut report = ensemble.leader_report.lock();
     let name = |id| ensemble.describe_server(id);
     if let Some(sentence) = report.on_event(event, ensemble.me(), now.mono_us, &name) {
         history::record(history::Event::new(Kind::Ensemble, &sentence));

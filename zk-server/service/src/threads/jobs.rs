@@ -2,10 +2,11 @@
 //! Snapshots are written one at a time.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use proto_runtime::sync::{Mutex, MutexGuard};
 use proto_status::history::{self, Event, Kind};
 
 use super::core::Core;
@@ -75,13 +76,13 @@ impl Jobs {
 
     /// Drops the handles of the threads that have ended: each keeps its thread's stack.
     fn running(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
-        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.running.lock();
         running.retain(|job| !job.is_finished());
         running
     }
 
     fn reads(&self) -> MutexGuard<'_, Vec<(LinkId, Instant)>> {
-        self.reads.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reads.lock()
     }
 
     /// Runs a job of the log thread.

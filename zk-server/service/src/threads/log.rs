@@ -3,13 +3,14 @@
 //! nothing is certain after it. On a full disk the thread waits for room.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak, mpsc};
+use std::sync::{Arc, OnceLock, Weak, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use proto::escape::shell_word;
 use proto_runtime::metrics::Summary;
+use proto_runtime::sync::{Condvar, Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::core::Core;
@@ -241,7 +242,7 @@ impl LogQueue {
     }
 
     pub fn metrics(&self) -> MutexGuard<'_, LogMetrics> {
-        self.metrics.lock().unwrap_or_else(PoisonError::into_inner)
+        self.metrics.lock()
     }
 
     /// Orders that the thread has not taken yet.
@@ -257,7 +258,7 @@ impl LogQueue {
     }
 
     fn lock(&self) -> MutexGuard<'_, Orders> {
-        self.orders.lock().unwrap_or_else(PoisonError::into_inner)
+        self.orders.lock()
     }
 
     /// Records that were taken then are durable now.
@@ -290,7 +291,7 @@ impl LogQueue {
                 return false;
             }
             orders.idle = true;
-            orders = self.came.wait(orders).unwrap_or_else(PoisonError::into_inner);
+            orders = self.came.wait(orders);
         }
 
         orders.idle = false;

@@ -1,10 +1,10 @@
 //! The encoded names of the children of large znodes. All replies share one such list, until a child is added or removed.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use proto::jute::Jute;
+use proto_runtime::sync::Mutex;
 
 use super::nodes::{Arena, NodeId};
 
@@ -22,7 +22,7 @@ impl Listings {
             return None;
         }
 
-        let mut lists = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lists = self.0.lock();
         let list = lists.entry(parent).or_insert_with(|| {
             let mut names = Vec::new();
             write_names(arena, parent, &mut names);
@@ -32,7 +32,7 @@ impl Listings {
     }
 
     pub(super) fn forget(&mut self, parent: NodeId) {
-        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).remove(&parent);
+        self.0.get_mut().remove(&parent);
     }
 }
 

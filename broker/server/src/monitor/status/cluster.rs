@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_cluster::dial::Unreachable;
@@ -20,6 +20,7 @@ use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
 use proto_client::kafka_client::Connection;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use proto_status::cluster::wait::compute_failover_ms;
 use proto_status::cluster::{self, BrokerState, Cluster, LogDir, Partition, Port, Topic};
 use proto_status::findings::damage::DirStatus;
@@ -88,7 +89,7 @@ pub(super) struct Memberships(Mutex<BTreeMap<i32, cluster::Broker>>);
 
 impl Memberships {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<i32, cluster::Broker>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Follows the metadata. Never returns.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use broker_common::config::AccessRules;
@@ -16,6 +16,7 @@ use broker_common::zk::acls::{self, AclError, Found};
 use broker_common::zk::notifications::Applied;
 use bytes::Bytes;
 use proto_client::zk_client::{Error, ZkClient};
+use proto_runtime::sync::Mutex;
 use tracing::{error, info, warn};
 
 /// Locks that all resources share by their hashes. Far fewer changes are in progress at a time.
@@ -58,8 +59,7 @@ impl AccessControl {
 
     /// True when a line about this cause is due.
     pub fn should_log(&self, cause: impl Hash, now_ms: u64) -> bool {
-        let refusals = self.refusals.lock();
-        let mut refusals = refusals.unwrap_or_else(PoisonError::into_inner);
+        let mut refusals = self.refusals.lock();
         refusals.is_due(cause, now_ms)
     }
 
@@ -139,7 +139,7 @@ impl AccessControl {
         let _order = self.order.read().await;
         let entries = acls::update_acls(client, resource, edit).await?;
 
-        let _storing = self.storing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _storing = self.storing.lock();
         if *self.authorizer.load().acls.get(resource) != *entries {
             info!("Updated ACLs for {resource}");
         }

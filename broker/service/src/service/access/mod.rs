@@ -11,11 +11,12 @@ mod token_store;
 mod voters_guard;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use broker_common::config::KafkaConfig;
 use broker_common::security::ScramUsers;
 use proto::sasl::scram::{Mechanism, ScramCredential};
+use proto_runtime::sync::{Mutex, MutexGuard};
 use proto_security::tls::Acceptor;
 
 pub use self::access_control::AccessControl;
@@ -46,13 +47,13 @@ impl Access {
     }
 
     pub fn add_acceptor(&self, listener: &str, acceptor: Arc<Acceptor>) {
-        let mut acceptors = self.acceptors.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut acceptors = self.acceptors.lock();
         acceptors.insert(listener.to_lowercase(), acceptor);
     }
 
     /// Returns the TLS of a listener, whose name is in lower case.
     pub(crate) fn acceptor(&self, listener: &str) -> Option<Arc<Acceptor>> {
-        self.acceptors.lock().unwrap_or_else(PoisonError::into_inner).get(listener).cloned()
+        self.acceptors.lock().get(listener).cloned()
     }
 
     pub fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential> {
@@ -61,7 +62,6 @@ impl Access {
 
     /// SCRAM credentials as ZooKeeper had them last.
     pub fn scram_users(&self) -> MutexGuard<'_, ScramUsers> {
-        let users = self.scram_users.lock();
-        users.unwrap_or_else(PoisonError::into_inner)
+        self.scram_users.lock()
     }
 }

@@ -2,7 +2,7 @@
 //! DelegationTokenCache and the ZooKeeper side of DelegationTokenManagerZk.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use broker_common::security::{DelegationToken, TOKEN_CHANGES, TOKENS, TokenRules};
 use broker_common::zk::access::{children, create_op, get, retry, unless_refused};
@@ -12,6 +12,7 @@ use proto::sasl::scram::{Mechanism, ScramCredential};
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{CreateMode, Error, Op, OwnedAcl, ZkClient};
 use proto_runtime::join_bounded::try_join_bounded;
+use proto_runtime::sync::Mutex;
 use tracing::error;
 
 pub struct TokenStore {
@@ -42,20 +43,16 @@ impl TokenStore {
         }
     }
 
-    fn known(&self) -> MutexGuard<'_, BTreeMap<String, Arc<StoredToken>>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn get(&self, id: &str) -> Option<Arc<StoredToken>> {
-        self.known().get(id).cloned()
+        self.known.lock().get(id).cloned()
     }
 
     pub fn all(&self) -> Vec<Arc<StoredToken>> {
-        self.known().values().cloned().collect()
+        self.known.lock().values().cloned().collect()
     }
 
     pub(crate) fn find_by_hmac(&self, hmac: &[u8]) -> Option<Arc<StoredToken>> {
-        let known = self.known();
+        let known = self.known.lock();
         known.values().find(|one| constant_time_eq(&one.hmac, hmac)).cloned()
     }
 
@@ -75,16 +72,12 @@ impl TokenStore {
         slot.get().cloned()
     }
 
-    fn refused(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn unreadable_paths(&self) -> Vec<String> {
-        self.refused().iter().map(|id| DelegationToken::path(id)).collect()
+        self.refused.lock().iter().map(|id| DelegationToken::path(id)).collect()
     }
 
     pub async fn retry_unreadable(&self, client: &ZkClient) -> Result<(), Error> {
-        let ids = self.refused().iter().cloned().collect();
+        let ids = self.refused.lock().iter().cloned().collect();
         self.reload(client, ids).await
     }
 
@@ -103,7 +96,7 @@ impl TokenStore {
     pub async fn load(&self, client: &ZkClient) -> Result<(), Error> {
         // A deleted token must end even if the folder may not be listed.
         let listed = children(client, TOKENS, false).await;
-        let mut ids: Vec<String> = self.known().keys().cloned().collect();
+        let mut ids: Vec<String> = self.known.lock().keys().cloned().collect();
         ids.extend(listed.iter().flatten().cloned());
         self.reload(client, ids).await?;
         listed.map(drop)
@@ -119,12 +112,12 @@ impl TokenStore {
         let reads: Vec<_> = reads.collect();
         let _reading = self.reading.lock().await;
         let nodes = try_join_bounded(reads).await?;
-        let mut known = self.known();
+        let mut known = self.known.lock();
         for (id, node) in ids.into_iter().zip(nodes) {
             known.remove(&id);
             if node.is_some() {
-                self.refused().remove(&id);
-            } else if self.refused().insert(id.clone()) {
+                self.refused.lock().remove(&id);
+            } else if self.refused.lock().insert(id.clone()) {
                 error!(
                     "{TOKENS}/{id} may not be read by this broker, so no client can log in with it: correct its ACL"
                 );

@@ -8,7 +8,7 @@
 #![allow(clippy::disallowed_methods, reason = "a driver: a late step continues as a task")]
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_cluster::controller::request::{ControllerRequest, QueueMarks};
@@ -16,6 +16,7 @@ use broker_common::extensions::Extension;
 use broker_common::ids::BrokerId;
 use broker_storage::threads::spawn_task;
 use proto::kafka::messages::api_versions::ApiVersionsRequest;
+use proto_runtime::sync::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -39,10 +40,6 @@ impl CatchUp {
         Self { connections: Connections::new("catch-up"), late: Mutex::default() }
     }
 
-    fn late(&self) -> MutexGuard<'_, HashMap<i32, AbortHandle>> {
-        self.late.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Runs a step that depends on broker `id`. Returns `None` if the step fails, or the broker is late.
     async fn run_step<T: Send + 'static>(
         &self,
@@ -50,13 +47,13 @@ impl CatchUp {
         limit: Duration,
         step: impl Future<Output = Option<T>> + Send + 'static,
     ) -> Option<T> {
-        if self.late().get(&id).is_some_and(|step| !step.is_finished()) {
+        if self.late.lock().get(&id).is_some_and(|step| !step.is_finished()) {
             return None;
         }
 
         let mut task = spawn_task(step);
         let Ok(ended) = tokio::time::timeout(limit, &mut task).await else {
-            self.late().insert(id, task.abort_handle());
+            self.late.lock().insert(id, task.abort_handle());
             return None;
         };
         ended.ok()?

@@ -1,12 +1,12 @@
 //! Connections to other brokers for what transactions and metrics need of them: one for each, made when it is first used.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 
 use broker_cluster::dial::{Timeouts, Unreachable};
 use broker_cluster::replication::fetcher::dial_peer;
 use broker_common::ids::BrokerId;
 use proto_client::kafka_client::Connection;
+use proto_runtime::sync::Mutex;
 
 use super::ClusterView;
 
@@ -33,18 +33,14 @@ impl Connections {
         cluster: &ClusterView,
         id: i32,
     ) -> Result<Connection, Unreachable> {
-        if let Some(known) = self.lock().get(&id).filter(|known| known.is_usable()) {
+        if let Some(known) = self.open.lock().get(&id).filter(|known| known.is_usable()) {
             return Ok(known.clone());
         }
 
         let timeouts = Timeouts::from_config(&cluster.settings.config());
         let client_id = format!("broker-{}-{}", cluster.id, self.purpose);
         let new = dial_peer(cluster, BrokerId(id), &client_id, timeouts).await?;
-        self.lock().insert(id, new.clone());
+        self.open.lock().insert(id, new.clone());
         Ok(new)
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, HashMap<i32, Connection>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

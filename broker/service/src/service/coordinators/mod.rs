@@ -13,7 +13,7 @@ pub(crate) mod share;
 pub(crate) mod txn;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use broker_cluster::controller::channel::deleted_topics;
 use broker_cluster::coordinator::Machine;
@@ -31,6 +31,7 @@ use broker_storage::shard::Shards;
 use broker_storage::threads::spawn_task;
 use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 use proto::kafka::types::Tags;
+use proto_runtime::sync::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 

@@ -1,10 +1,11 @@
 //! Shares this broker's [`Lease`] among handlers and tasks. While the lease holds, a check reads one atomic and the clock.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use broker_cluster::lease::Lease;
 use broker_common::clock::Clock;
+use proto_runtime::sync::Mutex;
 use tokio::sync::watch;
 
 #[derive(Debug)]
@@ -71,7 +72,7 @@ impl SharedLease {
 
     /// Calls the machine with the present time.
     pub fn with<T>(&self, call: impl FnOnce(&mut Lease, u64) -> T) -> T {
-        let mut lease = self.lease.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lease = self.lease.lock();
         let result = call(&mut lease, self.now_ms());
         let until_ms = lease.valid_until_ms();
         self.valid_until_ms.store(until_ms, Ordering::Release);

@@ -10,7 +10,7 @@ pub mod controller_channels;
 pub mod missed_deletions;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_cluster::replication::replica_manager::ReplicaManager;
@@ -170,8 +170,7 @@ impl Roles {
         }
         let live = self.cluster.metadata.load().nodes.keys().copied().map(BrokerId).collect();
         self.replicas.shards().set_live_brokers(live);
-        let logged = self.coordinators.logged_dead.lock();
-        let mut logged = logged.unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.coordinators.logged_dead.lock();
         logged.retain(|id| !self.cluster.metadata.load().nodes.contains_key(id));
         drop(logged);
 

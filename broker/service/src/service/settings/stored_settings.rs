@@ -2,7 +2,7 @@
 //! settings of a topic or of this broker are unknown, the last known ones stay in force, and the logs delete nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_cluster::replication::fence::AssignedRole;
@@ -13,6 +13,7 @@ use proto::kafka::messages::leader_and_isr::LeaderAndIsrRequest;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::pause::pause;
+use proto_runtime::sync::Mutex;
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 
@@ -55,23 +56,15 @@ pub fn broker_entities(id: i32) -> [String; 2] {
 }
 
 impl StoredSettings {
-    fn unknown(&self) -> MutexGuard<'_, BTreeMap<String, Unknown>> {
-        self.unknown.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn outdated(&self) -> MutexGuard<'_, BTreeMap<String, PendingUpdate>> {
-        self.outdated.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn why_unknown(&self, entity: &str) -> Option<Unknown> {
-        self.unknown().get(entity).copied()
+        self.unknown.lock().get(entity).copied()
     }
 
     /// Records why an entity's settings are unknown, or that they are known. Logs each change once.
     pub fn set_unknown(&self, entity: &str, why: Option<Unknown>) {
         let before = match why {
-            Some(why) => self.unknown().insert(entity.to_owned(), why),
-            None => self.unknown().remove(entity),
+            Some(why) => self.unknown.lock().insert(entity.to_owned(), why),
+            None => self.unknown.lock().remove(entity),
         };
         if before == why {
             return;
@@ -124,7 +117,7 @@ impl StoredSettings {
 
     /// Describes the first znode with unknown settings that a topic's logs on broker `id` depend on.
     pub fn describe_unknown(&self, id: i32, topic: &str) -> Option<Arc<str>> {
-        let unknown = self.unknown();
+        let unknown = self.unknown.lock();
         if unknown.is_empty() {
             return None;
         }
@@ -134,19 +127,19 @@ impl StoredSettings {
     }
 
     pub fn unknown_entities(&self) -> Vec<String> {
-        self.unknown().keys().cloned().collect()
+        self.unknown.lock().keys().cloned().collect()
     }
 
     /// Returns the znodes that an operator has to correct.
     pub(crate) fn unreadable_paths(&self) -> Vec<String> {
-        let unknown = self.unknown();
+        let unknown = self.unknown.lock();
         let faulty =
             unknown.iter().filter(|(_, why)| !matches!(why, Unknown::NoTopic | Unknown::NotRead));
         faulty.map(|(entity, _)| format!("/config/{entity}")).collect()
     }
 
     pub fn record_client(&self, entity: &str, has_settings: bool) {
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.clients.lock();
         if has_settings {
             clients.insert(entity.to_owned());
         } else {
@@ -155,7 +148,7 @@ impl StoredSettings {
     }
 
     pub fn client_entities(&self) -> BTreeSet<String> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.clients.lock().clone()
     }
 
     /// Returns once any settings are unknown.
@@ -175,14 +168,14 @@ impl StoredSettings {
     }
 
     pub(crate) fn mark_outdated(&self, topic: &str) {
-        self.outdated().insert(topic.to_owned(), self.begin_log_update());
+        self.outdated.lock().insert(topic.to_owned(), self.begin_log_update());
         self.has_outdated.notify_one();
     }
 
     /// Waits for topics whose logs have to get their settings again.
     pub async fn take_outdated(&self) -> BTreeMap<String, PendingUpdate> {
         self.has_outdated.notified().await;
-        std::mem::take(&mut *self.outdated())
+        std::mem::take(&mut *self.outdated.lock())
     }
 }
 

@@ -206,13 +206,13 @@ fn a_name_that_no_topic_can_have_stays_in_no_session() {
 #[test]
 fn sessions_share_room_for_partitions() {
     let sessions = sessions(9);
-    lock(&sessions.cache).most_partitions = 10;
+    sessions.cache.lock().most_partitions = 10;
     let first = open(&sessions, 0, 6, false);
     assert_ne!(first, NO_SESSION);
     assert_eq!(open(&sessions, 0, 5, false), NO_SESSION);
     let second = open(&sessions, 0, 4, false);
     assert_ne!(second, NO_SESSION);
-    assert!(!lock(&sessions.cache).touch(second, 5, 1), "it grew too large");
+    assert!(!sessions.cache.lock().touch(second, 5, 1), "it grew too large");
     assert_eq!(sessions.count(), (1, 6));
     assert_ne!(open(&sessions, EVICTION_MS + 1, 10, false), NO_SESSION);
     assert_eq!(sessions.count(), (1, 10));
@@ -239,7 +239,7 @@ fn unused_session_is_evicted_first() {
     let sessions = sessions(2);
     let old = open(&sessions, 0, 50, false);
     let used = open(&sessions, 1, 50, false);
-    lock(&sessions.cache).touch(used, 50, EVICTION_MS);
+    sessions.cache.lock().touch(used, 50, EVICTION_MS);
     // the number is free again
     assert_eq!(open(&sessions, EVICTION_MS + 2, 1, false), old);
     assert_eq!(sessions.count(), (2, 51));
@@ -250,7 +250,7 @@ fn many_partitions_push_out_few_once_those_are_settled() {
     let sessions = sessions(1);
     let few = open(&sessions, 0, 5, false);
     let later = EVICTION_MS + 10;
-    lock(&sessions.cache).touch(few, 5, later);
+    sessions.cache.lock().touch(few, 5, later);
     assert_eq!(open(&sessions, later, 4, false), NO_SESSION);
     assert_ne!(open(&sessions, later, 6, false), NO_SESSION);
 }

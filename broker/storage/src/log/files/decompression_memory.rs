@@ -1,11 +1,12 @@
 //! Keeps decompression within the memory of the machine or the cgroup. Each thread may decompress a small share at any time.
 //! Batches that need more take turns. With enough memory, no batch needs a turn.
 
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use proto::records::{RecordsError, Validated, Validator};
 use proto_runtime::process::memory::limit_bytes;
+use proto_runtime::sync::Mutex;
 
 use super::config::DECOMPRESSED_LIMIT;
 
@@ -58,7 +59,7 @@ fn run_in_steps<T>(
     match work(share.min(max), scratch) {
         Err(error) if share < max && may_need_more(&error) => {
             *scratch = Vec::new();
-            let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+            let _turn = TURN.lock();
             // A buffer that grew step by step would leave megabytes in the heap of each thread.
             let mut buffer = Vec::new();
             let _ = buffer.try_reserve_exact(max + 1);
@@ -88,7 +89,7 @@ mod tests {
         let mut attempts = 0;
         let size = run_in_steps(100_000, max, &mut Vec::new(), |limit, out| {
             attempts += 1;
-            assert!(limit == 100_000 || TURN.try_lock().is_err());
+            assert!(limit == 100_000 || TURN.try_lock().is_none());
             decompress(codec, 2, packed, limit, out).map(|()| out.len())
         });
         (size.ok(), attempts)

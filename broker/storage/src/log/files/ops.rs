@@ -12,11 +12,11 @@ pub(crate) mod tests;
 use std::fs::{self, File};
 use std::io::{self, IoSlice, Read, Write};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use nix::libc::{EMFILE, ENFILE, off_t};
 use proto_runtime::process::{folders, syncs};
+use proto_runtime::sync::Mutex;
 use proto_status::scrub::Report;
 use rustix::fs::{CWD, RenameFlags, XattrFlags, removexattr, renameat_with, setxattr};
 
@@ -50,7 +50,7 @@ fn retry_opening<T>(
         };
 
         // A limit that is too low must not stall a shard once for each of its partitions.
-        let mut given_up_at = given_up_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut given_up_at = given_up_at.lock();
         if given_up_at.is_some_and(|at| at.elapsed() < max_wait) {
             return Err(error);
         }

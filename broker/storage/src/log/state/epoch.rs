@@ -8,10 +8,11 @@
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::log_files::EpochEntry;
+use proto_runtime::sync::Mutex;
 
 use crate::log::files::hints;
 
@@ -192,10 +193,6 @@ struct Written {
     version: u64,
 }
 
-fn lock(written: &Mutex<Written>) -> MutexGuard<'_, Written> {
-    written.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The file of a log that is open.
 #[derive(Debug)]
 pub(in crate::log) struct EpochFile(Arc<Mutex<Written>>);
@@ -209,7 +206,7 @@ pub(in crate::log) struct EpochWrite {
 
 impl Drop for EpochFile {
     fn drop(&mut self) {
-        lock(&self.0).path = None;
+        self.0.lock().path = None;
     }
 }
 
@@ -227,7 +224,7 @@ impl EpochFile {
 
     /// Returns the pending write, if anything has changed.
     pub(in crate::log) fn to_write(&self, epochs: &LeaderEpochs) -> Option<EpochWrite> {
-        (lock(&self.0).version < epochs.version)
+        (self.0.lock().version < epochs.version)
             .then(|| EpochWrite { file: self.0.clone(), epochs: epochs.clone() })
     }
 
@@ -237,14 +234,14 @@ impl EpochFile {
     }
 
     pub(in crate::log) fn set_dir(&self, dir: &Path) {
-        lock(&self.0).path = Some(dir.join(FILE));
+        self.0.lock().path = Some(dir.join(FILE));
     }
 }
 
 impl EpochWrite {
     /// Durable when it returns; a later state that is there already stays.
     pub(in crate::log) fn run(&self) -> io::Result<()> {
-        let mut written = lock(&self.file);
+        let mut written = self.file.lock();
         if written.version < self.epochs.version {
             if let Some(path) = &written.path {
                 hints::write(path, self.epochs.to_text().as_bytes())?;

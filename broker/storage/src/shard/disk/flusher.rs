@@ -5,8 +5,10 @@
 //! each complete 8 MB, which keeps that fsync short. It yields after each 256 KB, because one call for 8 MB keeps a core for a
 //! millisecond.
 
-use std::sync::{Mutex, PoisonError, mpsc};
+use std::sync::mpsc;
 use std::thread::JoinHandle;
+
+use proto_runtime::sync::Mutex;
 
 use crate::shard::serve::command::{Command, DiskTask, FlushTask};
 
@@ -37,7 +39,7 @@ fn run_flusher(inbox: mpsc::Receiver<DiskTask>) {
     let (urgent, waiting) = mpsc::channel::<FlushTask>();
     let waiting = Mutex::new(waiting);
     let next = || {
-        let waiting = waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let waiting = waiting.lock();
         waiting.recv()
     };
     let run_urgent = || {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -15,6 +15,7 @@ use broker_common::names::TopicPartition;
 use broker_common::node::QUORUM_FOLDER;
 use proto_runtime::format::text::format_size;
 use proto_runtime::process::disk_space::Volume;
+use proto_runtime::sync::Mutex;
 
 use super::future_log::{FutureLog, MoveError};
 use super::space::{headroom_of, measure_folder};
@@ -73,10 +74,6 @@ impl State {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Moves {
     pub(in crate::shard) fn new(shards: Shards, dirs: Arc<Dirs>, max_threads: usize) -> Self {
         Self { shards, dirs, max_threads: max_threads.max(1), state: Arc::default() }
@@ -97,11 +94,11 @@ impl Moves {
             return Ok(());
         };
 
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         while state.moves.get(partition).is_some_and(|known| known.to != to || known.is_cancelled) {
             drop(state);
             self.cancel(partition);
-            state = lock(&self.state);
+            state = self.state.lock();
         }
 
         let mut copy = FutureLog::new(partition, folder, &self.shards, &self.dirs);
@@ -138,14 +135,14 @@ impl Moves {
 
     /// Cancels the move of a partition, if it has one, and gives up its copy. Waits for the disk.
     pub(in crate::shard) fn cancel(&self, partition: &TopicPartition) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let Some(entry) = state.moves.get_mut(partition) else { return };
         entry.is_cancelled = true;
         let job = entry.clone();
         state.queue.retain(|(_, queued)| queued.partition != *partition);
         drop(state);
 
-        if lock(&job.copy).discard() {
+        if job.copy.lock().discard() {
             let to = job.to.display();
             tracing::info!("Log of {partition} is not moved to {to}: it was called off");
         }
@@ -153,26 +150,26 @@ impl Moves {
     }
 
     pub(in crate::shard) fn all(&self) -> Vec<Move> {
-        lock(&self.state).moves.values().cloned().collect()
+        self.state.lock().moves.values().cloned().collect()
     }
 
     /// Ends all threads, and closes the copies.
     pub(in crate::shard) fn close(&self) {
-        lock(&self.state).is_stopping = true;
-        let threads = std::mem::take(&mut lock(&self.state).threads);
+        self.state.lock().is_stopping = true;
+        let threads = std::mem::take(&mut self.state.lock().threads);
         for thread in threads {
             let _ = thread.join();
         }
 
         for job in self.all() {
-            if let Err(error) = lock(&job.copy).close() {
+            if let Err(error) = job.copy.lock().close() {
                 tracing::warn!("The next start checks the copy of {}: {error}", job.partition);
             }
         }
     }
 
     fn forget(&self, job: &Move) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.entry(job).is_some() {
             state.moves.remove(&job.partition);
             self.shards.context().moving().remove(&job.partition);
@@ -180,18 +177,18 @@ impl Moves {
     }
 
     fn is_wanted(&self, job: &Move) -> bool {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         !state.is_stopping && state.entry(job).is_some_and(|entry| !entry.is_cancelled)
     }
 
     fn update(&self, job: &Move, change: impl FnOnce(&mut Move)) {
-        if let Some(entry) = lock(&self.state).entry(job) {
+        if let Some(entry) = self.state.lock().entry(job) {
             change(entry);
         }
     }
 
     fn next_move(&self) -> Option<(Instant, Move)> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let next = state.queue.pop_front();
         state.copying -= usize::from(next.is_none());
         next
@@ -200,7 +197,7 @@ impl Moves {
     fn run_queue(&self) {
         while let Some((due, job)) = self.next_move() {
             std::thread::sleep(due.saturating_duration_since(Instant::now()));
-            let mut copy = lock(&job.copy);
+            let mut copy = job.copy.lock();
             let partition = &job.partition;
             let to = job.to.display();
 
@@ -213,7 +210,7 @@ impl Moves {
                 )) if self.dirs.usable_dir_of(partition).is_some() => {
                     copy.report_wait(&why);
                     self.update(&job, |entry| entry.reserved_size = 0);
-                    lock(&self.state).queue.push_back((Instant::now() + PAUSE, job.clone()));
+                    self.state.lock().queue.push_back((Instant::now() + PAUSE, job.clone()));
                     continue;
                 }
                 Err(error) => {
@@ -268,7 +265,7 @@ impl Moves {
         let mut room = free.saturating_sub(min_free);
         let mut key = "log.dir.min.free.bytes";
 
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let copies = state.moves.values().filter(|one| one.to == job.to);
         if let Some(limit) = rules.size.bytes_of(volume.total_bytes) {
             stored += copies.clone().map(|one| one.size).sum::<u64>();

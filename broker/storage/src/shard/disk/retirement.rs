@@ -10,10 +10,10 @@
 use std::collections::HashSet;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{MutexGuard, PoisonError};
 
 use broker_common::names::TopicPartition;
 use proto::kafka::Uuid;
+use proto_runtime::sync::MutexGuard;
 
 use super::{empty_logs, folders};
 use crate::log::{Log, checkpoint, file};
@@ -35,7 +35,7 @@ pub(in crate::shard) enum Fate {
 
 impl Dirs {
     pub(in crate::shard) fn retired(&self) -> MutexGuard<'_, HashSet<PathBuf>> {
-        self.retired.lock().unwrap_or_else(PoisonError::into_inner)
+        self.retired.lock()
     }
 
     /// Deletes a closed log instead of setting it aside, if it never had a record. Returns whether it did.

@@ -60,10 +60,11 @@ impl Shards {
 #[cfg(test)]
 mod tests {
     use broker_common::ids::{BrokerId, LeaderEpoch};
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
     use std::time::Duration;
 
     use proto::records::{BatchBuilder, BatchOptions, Origin};
+    use proto_runtime::sync::Mutex;
 
     use super::*;
     use crate::log::{LoadOptions, LogConfig, open_log};
@@ -125,7 +126,7 @@ mod tests {
             let done = Box::new(move |appended: Vec<crate::shard::Appended>| {
                 let info = appended[0].result.as_ref().unwrap();
                 assert_eq!(appended[0].uncommitted, None);
-                acknowledged.lock().unwrap().push(info.first_offset);
+                acknowledged.lock().push(info.first_offset);
             });
             let item = AppendItem {
                 partition: name.clone(),
@@ -137,9 +138,9 @@ mod tests {
         }
         let mut seen = Vec::new();
         loop {
-            seen.push(acknowledged.lock().unwrap().clone());
+            seen.push(acknowledged.lock().clone());
             let visible = shard.log_mut(&name).unwrap().high_watermark();
-            assert_eq!(visible as usize, acknowledged.lock().unwrap().len());
+            assert_eq!(visible as usize, acknowledged.lock().len());
             let mut jobs = shard.take_flushes();
             assert!(jobs.len() <= 1, "one at a time");
             let Some((_, job)) = jobs.pop() else { break };

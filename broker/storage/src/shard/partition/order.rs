@@ -1,9 +1,8 @@
 //! Applies the rule of [`crate::partition::refused`] to appends. A batch of a known producer takes no lock.
 
-use std::sync::{MutexGuard, PoisonError};
-
 use broker_common::names::TopicPartition;
 use proto::records::BatchHeader;
+use proto_runtime::sync::MutexGuard;
 
 use super::Partition;
 use crate::log::LogError;
@@ -18,7 +17,7 @@ fn parse_idempotent(records: &[u8]) -> Option<BatchHeader> {
 
 impl ShardContext {
     fn lock_refused(&self) -> MutexGuard<'_, RefusedBatches> {
-        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
+        self.refused.lock()
     }
 
     pub(in crate::shard) fn record_refusal(&self, partition: &TopicPartition, records: &[u8]) {

@@ -1,13 +1,14 @@
 //! The state of a shard: its partitions, the requests that wait for them, and the end of each operation on them.
 
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, Weak, mpsc as std_mpsc};
+use std::sync::{Arc, Weak, mpsc as std_mpsc};
 use std::task::Waker;
 
 use broker_common::names::TopicPartition;
 use hashbrown::HashMap;
 use proto_runtime::metrics::Latency;
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::sync::Mutex;
 use tokio::sync::mpsc;
 
 use super::append::StagedAppends;
@@ -236,7 +237,7 @@ impl InlineAccess {
             return Err(input);
         };
         let mut guard = shared.try_lock();
-        let Ok(Some(worker)) = guard.as_deref_mut() else {
+        let Some(Some(worker)) = guard.as_deref_mut() else {
             return Err(input);
         };
         let is_idle = queue.capacity() == queue.max_capacity() && worker.unwritten.is_empty();

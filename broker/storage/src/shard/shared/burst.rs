@@ -8,7 +8,9 @@
 //! - Records from outside the burst release the fetch at once. So a shard that stalls delays only the records of its own bursts, and
 //!   those only until the fetch's time is over.
 
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
+
+use proto_runtime::sync::Mutex;
 
 use super::subscription::Subscription;
 
@@ -26,7 +28,7 @@ pub(super) struct Hold(Weak<HeldFetches>);
 impl Burst {
     /// Has the fetch of this subscription woken when the burst ends.
     pub(super) fn hold(&self, fetch: Weak<Subscription>) -> Hold {
-        self.0.0.lock().unwrap_or_else(PoisonError::into_inner).push(fetch);
+        self.0.0.lock().push(fetch);
         Hold(Arc::downgrade(&self.0))
     }
 }
@@ -49,7 +51,7 @@ impl Hold {
 
 impl Drop for HeldFetches {
     fn drop(&mut self) {
-        let fetches = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let fetches = self.0.get_mut();
         for subscription in fetches.iter().filter_map(Weak::upgrade) {
             subscription.wake_if_ready();
         }

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use broker_common::names::TopicPartition;
+use proto_runtime::sync::{Condvar, Mutex, MutexGuard};
 
 use super::settings::CleanerSettings;
 use crate::log::{CleanError, Stats};
@@ -51,7 +51,7 @@ pub(in crate::shard) struct Cleaner {
 
 impl Cleaner {
     pub(in crate::shard) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Lets a log be compacted again after a repair.
@@ -70,8 +70,7 @@ impl Cleaner {
 
     /// Waits for `time`, or until something changes.
     pub(in crate::shard) fn pause(&self, state: MutexGuard<'_, State>, time: Duration) {
-        let waited = self.changed.wait_timeout(state, time);
-        drop(waited.unwrap_or_else(PoisonError::into_inner));
+        drop(self.changed.wait_timeout(state, time));
     }
 
     /// Counts what was read or written, and waits where that is more than is allowed.

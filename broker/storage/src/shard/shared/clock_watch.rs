@@ -2,11 +2,11 @@
 //! next start. The file exists only after the clock has been doubted.
 
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::UNIX_EPOCH;
 
 use broker_common::clock::{AgeClock, Clock, ClockChange, ClockGuard};
 use proto_runtime::format::text::format_time;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use proto_status::history::{self, Event, Kind};
 use tracing::{info, warn};
 
@@ -108,7 +108,7 @@ impl ClockWatch {
 
     /// Returns the state, and the monotonic time.
     fn lock(&self) -> (MutexGuard<'_, State>, i64) {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = self.state.lock();
         (state, self.clock.uptime_ms() as i64)
     }
 

@@ -2,14 +2,15 @@
 //! and the way to the controller for their ISRs.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use broker_common::clock::Clock;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::cleaner::Cleaner;
@@ -114,7 +115,7 @@ impl ShardContext {
 
     /// Returns the partitions that move between log directories.
     pub(in crate::shard) fn moving(&self) -> MutexGuard<'_, HashSet<TopicPartition>> {
-        self.moving.lock().unwrap_or_else(PoisonError::into_inner)
+        self.moving.lock()
     }
 
     /// Sets whether the logs that are added from now on keep what they cut.
@@ -189,7 +190,7 @@ impl ShardContext {
 
     /// Returns the ISR events for the task that asks the controller. Later calls return `None`.
     pub(in crate::shard) fn take_events(&self) -> Option<UnboundedReceiver<IsrEvent>> {
-        let mut listener = self.listener.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut listener = self.listener.lock();
         listener.take()
     }
 }

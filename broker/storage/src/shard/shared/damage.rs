@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use broker_common::names::TopicPartition;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// The numbers of findings and of repairs since the broker's start.
@@ -28,7 +28,7 @@ pub struct DamageBoard {
 
 impl DamageBoard {
     pub(in crate::shard) fn lock(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, bool>> {
-        self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
+        self.partitions.lock()
     }
 
     pub(in crate::shard) fn add(&self, partition: &TopicPartition) {

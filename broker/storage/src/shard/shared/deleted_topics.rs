@@ -4,11 +4,11 @@ use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use broker_common::clock::Clock;
 use broker_common::recover_orders::deleted_topics::{DeletionNote, NOTE_PREFIX, Outages};
 use proto::kafka::Uuid;
+use proto_runtime::sync::{Mutex, MutexGuard};
 
 use super::dirs::parse_deleted_name;
 use super::settings::SetAsideLimits;
@@ -59,7 +59,7 @@ impl DeletedTopics {
     }
 
     pub(in crate::shard) fn lock_notes(&self) -> MutexGuard<'_, ()> {
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.notes.lock()
     }
 
     pub(in crate::shard) fn request_pass(&self) {
@@ -71,7 +71,7 @@ impl DeletedTopics {
     }
 
     pub(in crate::shard) fn set_outages(&self, outages: Option<Outages>) {
-        let mut known = self.outages.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.outages.lock();
         if *known != outages {
             *known = outages;
             self.request_pass();
@@ -79,7 +79,7 @@ impl DeletedTopics {
     }
 
     pub(in crate::shard) fn can_return(&self, note: &DeletionNote) -> bool {
-        let outages = self.outages.lock().unwrap_or_else(PoisonError::into_inner);
+        let outages = self.outages.lock();
         outages.as_ref().is_some_and(|outages| !outages.prevents_return(note))
     }
 

@@ -1,11 +1,12 @@
 //! The rules of `log.dir.limit`, and the count of appended bytes that wakes its thread.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::thread::{JoinHandle, Thread};
 
 use arc_swap::ArcSwap;
 use broker_common::config::DiskLimit;
+use proto_runtime::sync::Mutex;
 
 use super::placement::Dirs;
 
@@ -34,8 +35,10 @@ impl Limiter {
         Some((dirs.upgrade()?, *min_free))
     }
 
-    pub(in crate::shard) fn running(&self) -> std::sync::MutexGuard<'_, Option<JoinHandle<()>>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(in crate::shard) fn running(
+        &self,
+    ) -> proto_runtime::sync::MutexGuard<'_, Option<JoinHandle<()>>> {
+        self.running.lock()
     }
 
     pub(in crate::shard) fn count_append(&self, bytes: usize) {

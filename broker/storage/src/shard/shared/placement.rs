@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 
 use broker_common::names::TopicPartition;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::deleted_topics::DeletedTopics;
@@ -101,25 +102,20 @@ impl Dirs {
     /// Remembers the directory in which a partition's log is to be created, for a limited number of partitions.
     pub(in crate::shard) fn set_preferred_dir(&self, partition: String, dir: &Path) {
         const MAX_LISTED_PARTITIONS: usize = 10_000;
-        let mut preferred = self.preferred();
+        let mut preferred = self.preferred.lock();
         if preferred.len() < MAX_LISTED_PARTITIONS {
             preferred.insert(partition, dir.to_owned());
         }
     }
 
-    fn preferred(&self) -> MutexGuard<'_, HashMap<String, PathBuf>> {
-        let preferred = self.preferred.lock();
-        preferred.unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(in crate::shard) fn loaded(
         &self,
     ) -> MutexGuard<'_, HashMap<TopicPartition, Option<String>>> {
-        self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
+        self.loaded.lock()
     }
 
     pub(in crate::shard) fn starts(&self) -> MutexGuard<'_, checkpoint::Offsets> {
-        self.starts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.starts.lock()
     }
 
     pub(in crate::shard) fn stored_topic_id(&self, partition: &TopicPartition) -> Option<String> {
@@ -146,7 +142,7 @@ impl Dirs {
     }
 
     pub(in crate::shard) fn folders(&self) -> MutexGuard<'_, HashSet<PathBuf>> {
-        self.folders.lock().unwrap_or_else(PoisonError::into_inner)
+        self.folders.lock()
     }
 
     /// Records that an existing folder holds the log of the partition whose name it has.
@@ -156,7 +152,7 @@ impl Dirs {
     }
 
     pub(in crate::shard) fn lock_naming(&self) -> MutexGuard<'_, ()> {
-        self.naming.lock().unwrap_or_else(PoisonError::into_inner)
+        self.naming.lock()
     }
 
     /// Fails if this name leads to anything in a log directory. Nothing is wrong with the disk then (Java gives the log
@@ -194,7 +190,7 @@ impl Dirs {
         }
 
         self.check_name_is_free(name)?;
-        let preferred = self.preferred().remove(name);
+        let preferred = self.preferred.lock().remove(name);
         let preferred = preferred.filter(|dir| !self.has_failed(dir));
         let mut preferred = preferred.inspect(|dir| self.count(&dir.join(name), 1));
         while let Some(parent) = preferred.take().or_else(|| self.pick_emptiest_dir()) {
@@ -247,7 +243,7 @@ impl Dirs {
 
     /// Returns the usable directory with the fewest partitions, and prefers one that is not full. Counts the new partition there.
     fn pick_emptiest_dir(&self) -> Option<PathBuf> {
-        let mut counts = self.counts();
+        let mut counts = self.counts.lock();
         let usable = counts.iter_mut().filter(|(dir, _)| !self.has_failed(dir));
         let (dir, count) = usable.min_by_key(|(dir, count)| (self.full.contains(dir), **count))?;
         *count += 1;
@@ -256,16 +252,12 @@ impl Dirs {
 
     /// Excludes a directory from the placement of new partitions.
     fn exclude_dir(&self, dir: &Path) {
-        self.counts().remove(dir);
-    }
-
-    fn counts(&self) -> MutexGuard<'_, BTreeMap<PathBuf, usize>> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.counts.lock().remove(dir);
     }
 
     /// Adds `change` to the number of partitions in the log directory that contains the folder `dir`.
     pub(in crate::shard) fn count(&self, dir: &Path, change: isize) {
-        let mut counts = self.counts();
+        let mut counts = self.counts.lock();
         if let Some(n) = dir.parent().and_then(|p| counts.get_mut(p)) {
             *n = n.saturating_add_signed(change);
         }

@@ -10,11 +10,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use broker_common::names::TopicPartition;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::requests::LogCheckpoint;
@@ -63,7 +63,7 @@ impl Default for Recovery {
 
 impl Recovery {
     pub(in crate::shard) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Whether this partition's log is not ready.

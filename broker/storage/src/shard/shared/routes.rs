@@ -3,9 +3,9 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::{PoisonError, RwLock};
 
 use broker_common::names::TopicPartition;
+use proto_runtime::sync::RwLock;
 
 #[derive(Debug)]
 pub(in crate::shard) struct Routes {
@@ -43,7 +43,7 @@ impl Routes {
         if self.dirs.len() < 2 {
             return within;
         }
-        let homes = self.homes.read().unwrap_or_else(PoisonError::into_inner);
+        let homes = self.homes.read();
         within * self.dirs.len() + homes.get(partition).copied().unwrap_or(0)
     }
 
@@ -51,14 +51,14 @@ impl Routes {
     pub(in crate::shard) fn add(&self, partition: &TopicPartition, folder: &Path) {
         if self.dirs.len() > 1 {
             let home = self.dirs.iter().position(|dir| folder.parent() == Some(dir));
-            let mut homes = self.homes.write().unwrap_or_else(PoisonError::into_inner);
+            let mut homes = self.homes.write();
             homes.entry(partition.clone()).or_insert(home.unwrap_or(0));
         }
     }
 
     /// To be called after a log has left its shard.
     pub(in crate::shard) fn remove(&self, partition: &TopicPartition) {
-        self.homes.write().unwrap_or_else(PoisonError::into_inner).remove(partition);
+        self.homes.write().remove(partition);
     }
 }
 

@@ -8,10 +8,11 @@
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use proto_runtime::sync::{Mutex, MutexGuard};
 use smallvec::SmallVec;
 use tokio::time::{Sleep, sleep};
 
@@ -139,7 +140,7 @@ impl State {
 
 impl Subscription {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(super) fn wake_if_ready(&self) {

@@ -5,13 +5,14 @@
 //! for ever.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use broker_common::clock::Clock;
 use broker_common::ids::BrokerId;
+use proto_runtime::sync::Mutex;
 
 use crate::metadata::SharedMap;
 
@@ -180,7 +181,7 @@ impl Throttle {
     }
 
     fn with_rate<T>(&self, with: impl FnOnce(&mut Rate) -> T) -> T {
-        with(&mut self.rate.lock().unwrap_or_else(PoisonError::into_inner))
+        with(&mut self.rate.lock())
     }
 }
 

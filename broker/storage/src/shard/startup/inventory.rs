@@ -30,11 +30,11 @@ use std::fmt::Write as _;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use broker_common::ids::BrokerId;
 use broker_common::names::{INVENTORY, TopicPartition};
 use broker_common::zk::log_reports::{Condition, RunRecord};
+use proto_runtime::sync::{Mutex, MutexGuard};
 
 use super::cuts::lower_to_cuts;
 use crate::log::ops::{self, Op};
@@ -312,11 +312,7 @@ impl Inventory {
     }
 
     fn disks(&self) -> MutexGuard<'_, Vec<Disk>> {
-        self.disks.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn missing(&self) -> MutexGuard<'_, BTreeSet<TopicPartition>> {
-        self.missing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.disks.lock()
     }
 
     /// Forgets run numbers that another cluster's ZooKeeper has counted, so those disks are not current. To be called before
@@ -350,7 +346,7 @@ impl Inventory {
     }
 
     pub fn is_missing(&self, partition: &TopicPartition) -> bool {
-        self.missing().contains(partition)
+        self.missing.lock().contains(partition)
     }
 
     /// Returns the log directories that may have lost records, until [`Self::settle`] has recorded that. Waits for the disk.
@@ -410,7 +406,7 @@ impl Inventory {
                 disk.warn_if_failed(result);
             }
         }
-        *self.missing() = missing;
+        *self.missing.lock() = missing;
     }
 
     /// Records the logs that were created for these partitions. To be called before they get a role. Waits for the disk.
@@ -424,7 +420,7 @@ impl Inventory {
 
             let is_in = |disk: &Disk| disk.facts.path.join(partition.to_string()).is_dir();
             let Some(home) = disks.iter().position(is_in) else { continue };
-            let was_missing = self.missing().remove(partition);
+            let was_missing = self.missing.lock().remove(partition);
             for (at, disk) in disks.iter_mut().enumerate() {
                 if at == home {
                     disk.folders.insert(partition.clone());
@@ -445,7 +441,7 @@ impl Inventory {
         let mut disks = self.disks();
         let mut lines = vec![String::new(); disks.len()];
         for partition in partitions {
-            self.missing().remove(partition);
+            self.missing.lock().remove(partition);
             for (disk, lines) in disks.iter_mut().zip(&mut lines) {
                 disk.folders.remove(partition);
                 if disk.listing.lists(partition) || disk.listing.marks.contains_key(partition) {

@@ -5,12 +5,13 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError, mpsc};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::sync::Mutex;
 
 use super::boot;
 use super::cuts::lower_to_cuts;
@@ -394,7 +395,7 @@ impl Progress {
     }
 
     fn should_log(&self, took: Duration, done: usize) -> bool {
-        let mut logged_at = self.logged_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged_at = self.logged_at.lock();
         let is_due = self.total <= Self::REPORTED_LOG_COUNT
             || took >= Self::REPORTED_LOAD_TIME
             || logged_at.elapsed() >= Self::REPORTED_LOAD_TIME
@@ -421,7 +422,7 @@ pub(in crate::shard) fn load_all(
     let progress = Progress::new(jobs.len());
     let refused: Mutex<Option<StartError>> = Mutex::new(None);
     let refuse = |error: StartError| {
-        let mut refused = refused.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refused = refused.lock();
         refused.get_or_insert(error);
     };
 
@@ -467,7 +468,7 @@ pub(in crate::shard) fn load_all(
             }
         }
     });
-    if let Some(error) = refused.into_inner().unwrap_or_else(PoisonError::into_inner) {
+    if let Some(error) = refused.into_inner() {
         return Err(error);
     }
 

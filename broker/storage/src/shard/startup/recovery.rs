@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
+
+use proto_runtime::sync::Mutex;
 
 use super::load::{Job, describe, load_one};
 use crate::log::LogConfig;
@@ -63,7 +65,7 @@ pub(in crate::shard) fn recover(
 
 fn run_queue(queue: &Queue, dirs: &Dirs, shards: &Shards) {
     let next = || {
-        let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = queue.lock();
         queue.pop_front()
     };
     while let Some((job, config)) = next() {

@@ -1,7 +1,6 @@
 //! A leader of a compacted log that has missed deletions.
 
-use std::sync::Mutex;
-
+use proto_runtime::sync::Mutex;
 use tracing::{Event, Level, Metadata, Subscriber, field, span};
 
 use super::*;
@@ -21,7 +20,7 @@ impl Subscriber for WarningRecorder {
 
     fn event(&self, event: &Event<'_>) {
         event.record(&mut |_: &field::Field, text: &dyn std::fmt::Debug| {
-            WARNINGS.lock().unwrap().push(format!("{text:?}"));
+            WARNINGS.lock().push(format!("{text:?}"));
         });
     }
 
@@ -110,7 +109,7 @@ fn leader_that_can_neither_be_copied_nor_hand_over_serves_and_warns() {
         shards.blocking_run_on(&tp(index), try_both).unwrap();
         assert_eq!(served(), [isr == [1]; 2], "{index}");
 
-        let mut warnings = WARNINGS.lock().unwrap().clone();
+        let mut warnings = WARNINGS.lock().clone();
         warnings.retain(|line| line.contains(&format!("t-{index} may have missed deletions")));
         assert!(warnings.len() == 1 && warnings[0].contains(obstacle), "{warnings:?}");
     }

@@ -7,11 +7,12 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use broker_common::clock::Clock;
 use broker_common::set_aside::{self, Cause, Cut, FOLDER, KEPT_FILE};
 use proto_runtime::format::text::format_size;
+use proto_runtime::sync::Mutex;
 
 use crate::log::{file, record_set_aside_event};
 use crate::shard::shared::placement::Dirs;
@@ -197,11 +198,7 @@ impl SetAsideWatch {
         let online: Vec<_> = online.map(|dir| (dir.to_owned(), dirs.full.contains(dir))).collect();
         let expiry = self.expiry.clone();
         let uptime_ms = self.clock.uptime_ms();
-        let pass = move || {
-            if let Ok(mut expiry) = expiry.lock() {
-                expiry.run(&online, uptime_ms);
-            }
-        };
+        let pass = move || expiry.lock().run(&online, uptime_ms);
 
         // without a thread the next pass does the work
         let _ = std::thread::Builder::new().name("log-set-aside".into()).spawn(pass);

@@ -1,8 +1,9 @@
 //! Closes the logs of a shard at a stop. Each log needs several syncs. Thousands of logs are closed side by side, so that the
 //! file system can serve many syncs with one commit.
 
-use std::sync::{Mutex, PoisonError};
 use std::thread;
+
+use proto_runtime::sync::Mutex;
 
 /// Logs for each further thread.
 const LOGS_PER_HELPER: usize = 64;
@@ -17,11 +18,11 @@ pub(in crate::shard) fn close_each<L, T: Send>(
     let results = Mutex::new(Vec::with_capacity(logs.len()));
     let remaining = Mutex::new(logs);
 
-    let take_next = || remaining.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let take_next = || remaining.lock().next();
     let work = || {
         while let Some(log) = take_next() {
             let result = close(log);
-            results.lock().unwrap_or_else(PoisonError::into_inner).push(result);
+            results.lock().push(result);
         }
     };
 
@@ -32,7 +33,7 @@ pub(in crate::shard) fn close_each<L, T: Send>(
         }
         work();
     });
-    results.into_inner().unwrap_or_else(PoisonError::into_inner)
+    results.into_inner()
 }
 
 #[cfg(test)]

@@ -6,10 +6,11 @@
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use proto_runtime::sync::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep, sleep};
 
@@ -84,7 +85,7 @@ impl Runner {
     }
 
     fn poll(&mut self, expiry: &mut Expiry<'_>, cx: &mut Context<'_>) -> Poll<Leave> {
-        let mut guard = self.worker.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut guard = self.worker.lock();
         while let Some(worker) = guard.as_mut() {
             let leave = match self.inbox.poll_recv_many(cx, &mut self.batch, DRAIN) {
                 Poll::Ready(0) => Some(Leave::Ended),

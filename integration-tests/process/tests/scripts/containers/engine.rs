@@ -4,10 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use harness::netns;
 use harness::proc::{Finished, Process, run, skipped, target_dir, wait_until};
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tempfile::TempDir;
 
 use super::docker::Docker;
@@ -97,7 +97,7 @@ impl Engine {
         let docker = IMAGES.docker.as_ref().inspect_err(|reason| skipped(reason)).ok()?;
 
         static TURN: Mutex<()> = Mutex::new(());
-        let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = TURN.lock();
         let dir = tempfile::tempdir_in(target_dir()).unwrap();
         fs::create_dir(dir.path().join("volumes")).unwrap();
         let mut hosts = "127.0.0.1 localhost\n".to_owned();

@@ -1,8 +1,8 @@
 //! The events that clients record, in the format of `integration-tests/checker`.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use proto_runtime::sync::{Mutex, MutexGuard};
 use serde::Serialize;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
@@ -80,7 +80,7 @@ impl History {
     }
 
     pub(crate) fn events(&self) -> MutexGuard<'_, Vec<Event>> {
-        self.events.lock().unwrap_or_else(PoisonError::into_inner)
+        self.events.lock()
     }
 
     pub(crate) fn record(&self, event: Event) {

@@ -6,7 +6,7 @@ mod leaders;
 mod retry;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use proto::kafka::Str;
@@ -15,6 +15,7 @@ use proto::kafka::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
 };
 use proto_runtime::net::resolver;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::time::{sleep, timeout};
 
 pub use self::addresses::{AddressError, parse_addresses};
@@ -105,7 +106,7 @@ impl Cluster {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(super) fn reporter(&self) -> &WaitReporter {

@@ -3,8 +3,10 @@
 mod text;
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
+
+use proto_runtime::sync::Mutex;
 
 use crate::admin::AdminState;
 use crate::core::io::Mode;
@@ -44,7 +46,7 @@ pub struct RefusedWords(Mutex<Vec<&'static str>>);
 impl RefusedWords {
     /// The line of zoo.cfg that allows this word and all that were refused before, and whether this is its first time.
     fn add(&self, word: &'static str, enabled: &[String]) -> (String, bool) {
-        let mut refused = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refused = self.0.lock();
         let is_new = !refused.contains(&word);
         if is_new {
             refused.push(word);

@@ -23,12 +23,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use proto::quorum::{Address, InitialMessage, Notification, PeerState};
 use proto_runtime::process::limits::Descriptors;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use proto_security::tls::Duplex;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
@@ -275,7 +276,7 @@ impl ElectionNet {
     }
 
     fn accept(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let mut acceptor = self.acceptor.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut acceptor = self.acceptor.lock();
         if let Some(old) = acceptor.take() {
             old.abort();
         }
@@ -309,7 +310,7 @@ impl ElectionNet {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn forward_event(&self, event: FromServer) {

@@ -4,11 +4,12 @@
 use std::io;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use proto::quorum::{Notification, is_sasl};
+use proto_runtime::sync::Mutex;
 use proto_security::tls::{self, Duplex};
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::Notify;
@@ -58,7 +59,7 @@ impl From<io::Error> for End {
 
 impl Slot {
     pub(super) fn write(&self, message: Bytes) {
-        *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(message);
+        *self.newest.lock() = Some(message);
         self.ring.notify_one();
     }
 
@@ -81,7 +82,7 @@ impl Slot {
     }
 
     fn take_message(&self) -> Option<Bytes> {
-        let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = self.newest.lock();
         newest.take()
     }
 }

@@ -4,12 +4,13 @@
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::Instant;
 
 use bytes::{Buf, Bytes};
 use proto::quorum::QuorumPacket;
 use proto_runtime::metrics::Summary;
+use proto_runtime::sync::Mutex;
 use proto_security::tls::Wire;
 use tokio::sync::Notify;
 
@@ -101,10 +102,6 @@ impl Link {
         }
     }
 
-    fn out(&self) -> MutexGuard<'_, Outbox> {
-        self.out.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The connection is open: what was queued may leave.
     pub fn open(&self, write: Wire) {
         if self.write.set(write).is_ok() {
@@ -119,7 +116,7 @@ impl Link {
 
     /// Puts a packet behind those that wait. [`Self::flush`] writes it.
     pub fn queue_packet(&self, packet: &QuorumPacket) {
-        let mut out = self.out();
+        let mut out = self.out.lock();
         if out.broken.is_some() || out.closing {
             return;
         }
@@ -150,50 +147,50 @@ impl Link {
 
     /// Puts a whole snapshot behind what waits.
     pub fn queue_snapshot(&self, image: Image) {
-        let mut out = self.out();
+        let mut out = self.out.lock();
         out.close_tail();
         out.items.push_back(Item::Snapshot(image));
     }
 
     /// A snapshot as of `zxid` comes next on this link.
     pub fn receive(&self, zxid: Zxid) {
-        self.out().receive = Some(zxid);
+        self.out.lock().receive = Some(zxid);
         self.wake.notify_one();
     }
 
     pub fn take_snapshot_request(&self) -> Option<Zxid> {
-        self.out().receive.take()
+        self.out.lock().receive.take()
     }
 
     /// Closes the link. What the socket has not taken by now is dropped.
     pub fn close(&self) {
         self.flush();
-        self.out().closing = true;
+        self.out.lock().closing = true;
         self.wake.notify_one();
     }
 
     /// Whether [`Self::close`] was called.
     pub fn is_closed(&self) -> bool {
-        self.out().closing
+        self.out.lock().closing
     }
 
     pub fn is_ending(&self) -> bool {
-        let out = self.out();
+        let out = self.out.lock();
         out.closing || out.broken.is_some()
     }
 
     pub fn metrics(&self) -> LinkMetrics {
-        self.out().metrics.clone()
+        self.out.lock().metrics.clone()
     }
 
     /// Bytes that wait to be written.
     pub fn queued_bytes(&self) -> usize {
-        self.out().bytes
+        self.out.lock().bytes
     }
 
     /// Writes as much as the socket takes now.
     pub fn flush(&self) {
-        let mut out = self.out();
+        let mut out = self.out.lock();
         if !out.blocked {
             self.write_queued(&mut out);
         }
@@ -201,13 +198,13 @@ impl Link {
 
     /// The link's task reports that the socket takes bytes again.
     pub fn flush_more(&self) {
-        let mut out = self.out();
+        let mut out = self.out.lock();
         out.blocked = false;
         self.write_queued(&mut out);
     }
 
     pub fn next_action(&self) -> Todo {
-        let mut out = self.out();
+        let mut out = self.out.lock();
         if let Some(why) = &out.broken {
             return Todo::Close(Some(why.clone()));
         }

@@ -4,7 +4,7 @@
 
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::sync::{Arc, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use proto_runtime::net::listen::Listener;
@@ -151,7 +151,7 @@ pub(super) async fn wait_until_bindable(net: Weak<QuorumNet>) {
 
 /// Whether a line about a port that can't be bound is due; then it counts as logged.
 pub(super) fn may_log_unbound(net: &QuorumNet) -> bool {
-    let mut last_logged = net.logged_unbound_at.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut last_logged = net.logged_unbound_at.lock();
     let due = last_logged.is_none_or(|at| at.elapsed() > LOG_AGAIN_AFTER);
     if due {
         *last_logged = Some(Instant::now());

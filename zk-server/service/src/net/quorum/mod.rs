@@ -20,12 +20,13 @@ mod link_task;
 mod listen;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
 use proto::quorum::{LearnerInfo, QuorumPacket};
 use proto_runtime::process::limits::Descriptors;
+use proto_runtime::sync::Mutex;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
@@ -129,23 +130,19 @@ impl QuorumNet {
         self.core.get().and_then(Weak::upgrade)
     }
 
-    fn links(&self) -> MutexGuard<'_, HashMap<LinkId, Arc<Link>>> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Links that are open or being opened.
     pub fn link_count(&self) -> usize {
-        self.links().len()
+        self.links.lock().len()
     }
 
     /// Bytes that wait to be written on a link.
     pub fn queued_bytes(&self, link: LinkId) -> usize {
-        self.links().get(&link).map_or(0, |link| link.queued_bytes())
+        self.links.lock().get(&link).map_or(0, |link| link.queued_bytes())
     }
 
     /// One that is only proposed adds to the one in use.
     pub fn configure(&self, view: View, active: bool) {
-        let mut views = self.views.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut views = self.views.lock();
         if active {
             views.active = view;
             views.proposed = None;
@@ -155,13 +152,13 @@ impl QuorumNet {
     }
 
     fn server(&self, id: ServerId) -> Option<QuorumServer> {
-        let views = self.views.lock().unwrap_or_else(PoisonError::into_inner);
+        let views = self.views.lock();
         let proposed = views.proposed.as_ref().and_then(|view| view.server(id));
         views.active.server(id).or(proposed).cloned()
     }
 
     fn hosts(&self) -> Vec<String> {
-        let views = self.views.lock().unwrap_or_else(PoisonError::into_inner);
+        let views = self.views.lock();
         super::peer_auth::hosts_of(&views.active, views.proposed.as_ref())
     }
 
@@ -173,35 +170,35 @@ impl QuorumNet {
 
     fn add(&self, id: LinkId) -> Arc<Link> {
         let link = Arc::new(Link::new(id));
-        self.links().insert(id, link.clone());
+        self.links.lock().insert(id, link.clone());
         link
     }
 
     fn remove_link(&self, id: LinkId) {
-        self.links().remove(&id);
+        self.links.lock().remove(&id);
     }
 
     /// Queues a packet; the caller flushes the link that comes back when it has let go of its lock.
     pub fn send(&self, id: LinkId, packet: &QuorumPacket) -> Option<Arc<Link>> {
-        let link = self.links().get(&id)?.clone();
+        let link = self.links.lock().get(&id)?.clone();
         link.queue_packet(packet);
         Some(link)
     }
 
     pub fn send_snapshot(&self, id: LinkId, image: Image) -> Option<Arc<Link>> {
-        let link = self.links().get(&id)?.clone();
+        let link = self.links.lock().get(&id)?.clone();
         link.queue_snapshot(image);
         Some(link)
     }
 
     pub fn receive_snapshot(&self, id: LinkId, zxid: Zxid) {
-        if let Some(link) = self.links().get(&id) {
+        if let Some(link) = self.links.lock().get(&id) {
             link.receive(zxid);
         }
     }
 
     pub fn link(&self, id: LinkId) -> Option<Arc<Link>> {
-        self.links().get(&id).cloned()
+        self.links.lock().get(&id).cloned()
     }
 
     pub fn dial(self: &Arc<Self>, id: LinkId, server: ServerId, port: Port) {
@@ -223,7 +220,7 @@ impl QuorumNet {
 
     /// Accepts connections on that port from here on, or on none.
     pub fn listen(self: &Arc<Self>, port: Option<Port>) {
-        let mut listening = self.listening.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut listening = self.listening.lock();
         if let Some(task) = listening.take() {
             task.abort();
         }

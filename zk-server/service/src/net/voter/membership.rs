@@ -18,7 +18,7 @@
 //! - One fresh voter and one that lags are a quorum after the wait of `election/machine/empty.rs`. So a voter is formatted again
 //!   only while the others run.
 
-use std::sync::{MutexGuard, PoisonError};
+use proto_runtime::sync::MutexGuard;
 
 use super::{Voter, VoterError};
 use crate::extensions::greeting::Mismatch;
@@ -70,16 +70,8 @@ fn quorum_of(stored: Option<Membership>) -> QuorumId {
 }
 
 impl Voter {
-    fn stored(&self) -> MutexGuard<'_, Option<Membership>> {
-        self.stored.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn leadership(&self) -> MutexGuard<'_, Leadership> {
-        self.leadership.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn history(&self) -> Result<History, RoleError> {
-        deferred_flush::flush_and_block(|| self.history_with(&self.stored()))
+        deferred_flush::flush_and_block(|| self.history_with(&self.stored.lock()))
     }
 
     fn history_with(&self, stored: &Option<Membership>) -> Result<History, RoleError> {
@@ -96,24 +88,24 @@ impl Voter {
 
     /// Stops accepting learners, and returns the number of the next role.
     pub(in crate::net) fn begin_term(&self) -> Term {
-        let mut leadership = self.leadership();
+        let mut leadership = self.leadership.lock();
         *leadership = Leadership { term: Term(leadership.term.0 + 1), membership: None };
         leadership.term
     }
 
     pub(crate) fn is_current(&self, term: Term) -> bool {
-        self.leadership().term == term
+        self.leadership.lock().term == term
     }
 
     /// The present role, if it is that of a leader that accepts learners.
     pub(super) fn leading(&self) -> Option<(Term, Membership)> {
-        let leadership = self.leadership();
+        let leadership = self.leadership.lock();
         Some((leadership.term, leadership.membership?))
     }
 
     /// Decides the quorum that this voter leads, and then accepts learners. Waits for the disk.
     pub(in crate::net) fn lead(&self, term: Term) -> Result<(), RoleError> {
-        let mut stored = self.stored();
+        let mut stored = self.stored.lock();
         if !self.is_current(term) {
             return Err(RoleError::Changing);
         }
@@ -122,7 +114,7 @@ impl Voter {
         let membership = choose_membership(*stored, data_of)?;
         self.store(&mut stored, membership)?;
 
-        let mut leadership = self.leadership();
+        let mut leadership = self.leadership.lock();
         if leadership.term == term {
             leadership.membership = Some(membership);
         }
@@ -135,7 +127,7 @@ impl Voter {
         leader: Membership,
         is_current: impl FnOnce() -> bool,
     ) -> Result<(), RoleError> {
-        let mut stored = self.stored();
+        let mut stored = self.stored.lock();
         if !is_current() {
             return Err(RoleError::Changing);
         }
@@ -152,7 +144,7 @@ impl Voter {
         if self.logins.is_none() {
             return Ok(None);
         }
-        let mut stored = self.stored();
+        let mut stored = self.stored.lock();
         let data_of = has_data(database).then(|| quorum_of(*stored));
         let membership = choose_membership(*stored, data_of)?;
         self.store(&mut stored, membership)?;
@@ -161,7 +153,7 @@ impl Voter {
 
     /// Writes the membership again if its file is missing or wrong. Returns whether it was.
     pub(crate) fn restore_membership(&self) -> Result<bool, store::StoreError> {
-        let stored = self.stored();
+        let stored = self.stored.lock();
         let Some(membership) = &*stored else { return Ok(false) };
         if store::membership::read(&self.data_dir).ok() == Some(*stored) {
             return Ok(false);

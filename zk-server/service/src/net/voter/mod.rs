@@ -22,9 +22,10 @@ pub mod port;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use proto::quorum::{Address, QuorumServer};
+use proto_runtime::sync::Mutex;
 use proto_security::kafka::principal_rules::{MappingRuleError, PrincipalRules};
 use proto_security::tls::TlsError;
 

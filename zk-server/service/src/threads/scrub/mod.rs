@@ -12,11 +12,12 @@ mod pace;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
 use proto_runtime::format::text::{format_count, format_first_names, format_size};
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::sync::Mutex;
 use proto_status::history::{self, Event, Kind};
 use proto_status::scrub::{Damage, Progress, Report};
 
@@ -82,7 +83,7 @@ impl ScrubState {
     }
 
     fn update<T>(&self, change: impl FnOnce(&mut Report) -> T) -> T {
-        change(&mut self.report.lock().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.report.lock())
     }
 
     fn save(&self) {

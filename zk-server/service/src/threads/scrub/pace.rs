@@ -1,8 +1,10 @@
 //! Sets the speed of a pass, and publishes its progress.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+
+use proto_runtime::sync::Mutex;
 
 use super::POLL_INTERVAL;
 use super::Parts;
@@ -32,7 +34,7 @@ impl Pace {
 
     /// Takes an operator's request, and writes the progress for a waiting operator.
     fn poll(&self) {
-        let mut last_poll = self.last_poll.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_poll = self.last_poll.lock();
         if last_poll.elapsed() < POLL_INTERVAL {
             return;
         }

@@ -2,10 +2,11 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use proto_runtime::sync::{Condvar, Mutex};
 
 use super::super::core::Core;
 use super::super::log::{LogQueue, LogSettings, LogThread, Purges};
@@ -28,13 +29,13 @@ struct Door {
 
 impl Slow {
     fn shut(&self, shut: bool) {
-        self.0.0.lock().unwrap().shut = shut;
+        self.0.0.lock().shut = shut;
         self.0.1.notify_all();
     }
 
     fn wait_for_reader(&self) {
-        let door = self.0.0.lock().unwrap();
-        drop(self.0.1.wait_while(door, |door| !door.waited).unwrap());
+        let door = self.0.0.lock();
+        drop(self.0.1.wait_while(door, |door| !door.waited));
     }
 }
 
@@ -44,11 +45,11 @@ impl Disk for Slow {
     }
     fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn DiskFile>> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let mut door = self.0.0.lock().unwrap();
+        let mut door = self.0.0.lock();
         if name.starts_with("snapshot") && door.shut {
             door.waited = true;
             self.0.1.notify_all();
-            drop(self.0.1.wait_while(door, |door| door.shut).unwrap());
+            drop(self.0.1.wait_while(door, |door| door.shut));
         }
         RealDisk.open(path, access)
     }

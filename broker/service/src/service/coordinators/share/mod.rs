@@ -9,7 +9,7 @@ pub(crate) mod calls;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use broker_cluster::share::{
@@ -18,6 +18,7 @@ use broker_cluster::share::{
 use broker_common::clock::Clock;
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::ErrorCode;
+use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot, watch};
 use tracing::warn;
@@ -121,7 +122,7 @@ impl ShareRuntime {
 
 impl Shares {
     fn lock(&self) -> MutexGuard<'_, ShareRuntime> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Gives inputs to the machine, with the present time, and carries out their effects.

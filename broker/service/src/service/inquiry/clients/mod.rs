@@ -6,13 +6,14 @@ mod removed;
 mod tests;
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::{AcqRel, Acquire, Release};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::ArcSwap;
 use proto::kafka::ApiKey;
 use proto_page::clients::{Client, Identity, RETENTION_MS, Report};
+use proto_runtime::sync::{Mutex, MutexGuard};
 
 const MAX_CLIENTS: usize = 5000;
 const EVICTED_PER_SCAN: usize = 100;
@@ -198,7 +199,7 @@ pub(crate) struct Clients(Mutex<List>);
 
 impl Clients {
     fn lock(&self) -> MutexGuard<'_, List> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn join(&self, key: Key, now_ms: u64) -> EntryGuard {

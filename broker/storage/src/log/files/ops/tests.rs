@@ -5,7 +5,9 @@ mod disk;
 use std::cell::Cell;
 use std::os::fd::AsRawFd;
 use std::path::PathBuf;
-use std::sync::{Arc, MutexGuard, Weak};
+use std::sync::{Arc, Weak};
+
+use proto_runtime::sync::MutexGuard;
 
 use super::*;
 use disk::Disk;
@@ -62,27 +64,27 @@ impl Recorder {
     pub(crate) fn new(root: &Path) -> Arc<Self> {
         let root = root.canonicalize().unwrap();
         let recorder = Arc::new(Self { root: root.clone(), state: Mutex::default() });
-        let mut all = RECORDERS.lock().unwrap();
+        let mut all = RECORDERS.lock();
         all.retain(|(_, recorder)| recorder.strong_count() > 0);
         all.push((root, Arc::downgrade(&recorder)));
         recorder
     }
 
     fn find(path: &Path) -> Option<Arc<Self>> {
-        let all = RECORDERS.lock().unwrap();
+        let all = RECORDERS.lock();
         let path = path.to_str()?;
         all.iter().find(|(root, _)| path.starts_with(root.to_str().unwrap()))?.1.upgrade()
     }
 
     pub(super) fn of(op: &Op) -> Option<Arc<Self>> {
-        if RECORDERS.lock().unwrap().is_empty() {
+        if RECORDERS.lock().is_empty() {
             return None;
         }
         Self::find(&target_of(op))
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Begins a recording of the folder, which has this image on stable storage.

@@ -4,11 +4,12 @@ mod previews;
 pub(in crate::shard) mod schedule;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::sync::{Condvar, Mutex, MutexGuard};
 use proto_status::history::{self, Event, Kind};
 use proto_status::scrub::Report;
 
@@ -123,7 +124,7 @@ pub(in crate::shard) struct State {
 
 impl DirScrub {
     pub(in crate::shard) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(in crate::shard) fn now(&self) -> Now {

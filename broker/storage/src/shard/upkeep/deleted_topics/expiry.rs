@@ -3,8 +3,8 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError, TryLockError};
 
 use broker_common::names::TopicPartition;
 use broker_common::recover_orders::deleted_topics::DeletionNote;
@@ -130,7 +130,7 @@ impl Dirs {
 
     /// Begins a pass on a thread of its own, if one is due and none runs.
     pub(in crate::shard) fn poll_deleted_topics(self: &Arc<Self>) {
-        let is_running = matches!(self.deleted.ages.try_lock(), Err(TryLockError::WouldBlock));
+        let is_running = self.deleted.ages.try_lock().is_none();
         if is_running || !self.is_expiry_due() {
             return;
         }
@@ -144,7 +144,7 @@ impl Dirs {
     /// Waits for a running pass, and runs another one if that is due.
     pub(in crate::shard) fn expire_deleted_topics(&self) {
         let deleted = &self.deleted;
-        let mut seen = deleted.ages.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = deleted.ages.lock();
         if !self.is_expiry_due() {
             return;
         }

@@ -14,7 +14,7 @@ mod pace;
 mod pass;
 mod status;
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::shard::serve::shards::Shards;
@@ -83,8 +83,7 @@ impl DirScrub {
         let is_wanted = |state: &mut State| {
             !state.is_closed && self.is_usable() && state.schedule.is_wanted(job, self.now())
         };
-        let waited = self.changed.wait_timeout_while(self.lock(), time, is_wanted);
-        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.changed.wait_timeout_while(self.lock(), time, is_wanted);
         is_wanted(&mut state)
     }
 }

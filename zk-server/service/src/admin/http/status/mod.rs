@@ -12,7 +12,7 @@ mod servers;
 mod tree;
 mod znodes;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use proto_page::curves::Curves;
@@ -22,6 +22,7 @@ use proto_page::kafka::{
 };
 use proto_page::{Address, Audience, Cell, Page, Query, Route, Shared, Site, Subject, ensemble};
 use proto_runtime::process::runner::Service;
+use proto_runtime::sync::Mutex;
 use proto_status::cluster::outage;
 use proto_status::findings::{Rule, certificates, notifications};
 use proto_status::http::{Request, Response};
@@ -177,7 +178,7 @@ impl StatusPage {
             kafka.mark_silent_brokers(admin, &servers.all).await;
             kafka.cluster.runner = self.site.runner(Service::Kafka).clone();
             let known = self.broker_addresses.lock();
-            kafka.sync_addresses(&mut known.unwrap_or_else(PoisonError::into_inner));
+            kafka.sync_addresses(&mut known);
             Some(kafka)
         };
         self.kafka.get(read).await

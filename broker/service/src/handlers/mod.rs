@@ -6,70 +6,15 @@
 //! it returns. A request that cannot get to its place yet enters first, and those behind it wait.
 //! Mirrors kafka.server.KafkaApis.handle.
 
-mod access;
-mod acls;
-mod add_partitions_to_txn;
-mod admin_order;
-mod alter_configs;
-mod api_versions;
-mod client_quotas;
-mod clients;
-mod control;
-mod create_partitions;
-mod create_topics;
-mod delegation_tokens;
-mod delete_groups;
-mod delete_records;
-mod delete_topics;
-mod describe_cluster;
-mod describe_configs;
-mod describe_groups;
-mod describe_producers;
-mod elect_leaders;
-mod end_txn;
-mod fetch;
-mod find_coordinator;
-mod gaps;
-mod group_configs;
-mod group_describe;
-mod group_heartbeat;
+mod cluster;
 mod groups;
-mod heartbeat;
-mod init_producer_id;
-mod join_group;
-mod kraft;
-mod late_requests;
-mod leave_group;
-mod list_groups;
-mod list_offsets;
-mod log_dirs;
-mod login_error;
-mod mechanisms;
-mod metadata;
-mod offload;
-mod offset_commit;
-mod offset_delete;
-mod offset_fetch;
-mod offset_for_leader_epoch;
-mod peer;
-mod placement;
-mod produce;
-mod reassignments;
 mod records;
-mod recover_orders;
-mod refusals;
-mod reload_stores;
-mod sasl;
+mod request;
+mod security;
+mod settings;
 mod share;
-mod side_by_side;
-mod stall_timer;
-mod sync_group;
-mod throttle;
 mod topics;
 mod transactions;
-mod txn_offset_commit;
-mod user_credentials;
-mod write_txn_markers;
 
 use std::collections::HashSet;
 use std::future::Future;
@@ -88,10 +33,10 @@ use proto::kafka::header::{HeaderError, RequestHeader};
 use proto::kafka::{ApiKey, FrameOut, Message, Request, Str, VersionRange, frame};
 use tracing::{debug, warn};
 
-pub use login_error::LoginError;
-pub use peer::Peer;
-use refusals::Refusable;
-pub use sasl::{Granted, Login, Refusal, Step};
+pub use request::peer::Peer;
+pub use security::login_error::LoginError;
+use security::refusals::Refusable;
+pub use security::sasl::{Granted, Login, Refusal, Step};
 
 use crate::service::Broker;
 use broker_common::security::Operation;
@@ -253,70 +198,70 @@ macro_rules! api {
 
 #[rustfmt::skip]
 static APIS: &[Api] = &[
-    api!(Produce, produce::handle, Resources),
-    api!(Fetch, fetch::handle, Resources),
-    api!(ListOffsets, list_offsets::handle, Resources),
-    api!(OffsetCommit, offset_commit::handle, Resources),
-    api!(OffsetFetch, offset_fetch::handle, Resources),
-    api!(JoinGroup, join_group::handle, Resources),
-    api!(Heartbeat, heartbeat::handle, Resources),
-    api!(LeaveGroup, leave_group::handle, Resources),
-    api!(SyncGroup, sync_group::handle, Resources),
-    api!(DescribeGroups, describe_groups::handle, Resources),
-    api!(ListGroups, list_groups::handle, Resources),
-    api!(ApiVersions, api_versions::handle, Nothing),
-    api!(DeleteRecords, delete_records::handle, Resources),
-    api!(InitProducerId, init_producer_id::handle, Resources),
-    api!(OffsetForLeaderEpoch, offset_for_leader_epoch::handle, Resources),
-    api!(DeleteGroups, delete_groups::handle, Resources),
-    api!(OffsetDelete, offset_delete::handle, Resources),
-    api!(Metadata, metadata::handle, Resources),
-    api!(AddPartitionsToTxn, add_partitions_to_txn::handle, Resources),
-    api!(AddOffsetsToTxn, add_partitions_to_txn::handle_offsets, Resources),
-    api!(TxnOffsetCommit, txn_offset_commit::handle, Resources),
-    api!(EndTxn, end_txn::handle, Resources),
-    api!(WriteTxnMarkers, write_txn_markers::handle, Alter | ClusterAction),
-    api!(DescribeProducers, describe_producers::handle, Resources),
+    api!(Produce, records::produce::handle, Resources),
+    api!(Fetch, records::fetch::handle, Resources),
+    api!(ListOffsets, records::list_offsets::handle, Resources),
+    api!(OffsetCommit, groups::offset_commit::handle, Resources),
+    api!(OffsetFetch, groups::offset_fetch::handle, Resources),
+    api!(JoinGroup, groups::join_group::handle, Resources),
+    api!(Heartbeat, groups::heartbeat::handle, Resources),
+    api!(LeaveGroup, groups::leave_group::handle, Resources),
+    api!(SyncGroup, groups::sync_group::handle, Resources),
+    api!(DescribeGroups, groups::describe_groups::handle, Resources),
+    api!(ListGroups, groups::list_groups::handle, Resources),
+    api!(ApiVersions, cluster::api_versions::handle, Nothing),
+    api!(DeleteRecords, records::delete_records::handle, Resources),
+    api!(InitProducerId, transactions::init_producer_id::handle, Resources),
+    api!(OffsetForLeaderEpoch, records::offset_for_leader_epoch::handle, Resources),
+    api!(DeleteGroups, groups::delete_groups::handle, Resources),
+    api!(OffsetDelete, groups::offset_delete::handle, Resources),
+    api!(Metadata, cluster::metadata::handle, Resources),
+    api!(AddPartitionsToTxn, transactions::add_partitions_to_txn::handle, Resources),
+    api!(AddOffsetsToTxn, transactions::add_partitions_to_txn::handle_offsets, Resources),
+    api!(TxnOffsetCommit, transactions::txn_offset_commit::handle, Resources),
+    api!(EndTxn, transactions::end_txn::handle, Resources),
+    api!(WriteTxnMarkers, transactions::write_txn_markers::handle, Alter | ClusterAction),
+    api!(DescribeProducers, transactions::describe_producers::handle, Resources),
     api!(DescribeTransactions, transactions::describe, Resources),
     api!(ListTransactions, transactions::list, Resources),
-    api!(LeaderAndIsr, control::leader_and_isr, ClusterAction),
-    api!(StopReplica, control::stop_replica, ClusterAction),
-    api!(UpdateMetadata, control::update_metadata, ClusterAction),
-    api!(ControlledShutdown, control::controlled_shutdown, ClusterAction),
-    api!(AlterPartition, control::alter_partition, ClusterAction),
-    api!(AllocateProducerIds, control::allocate_producer_ids, ClusterAction),
-    api!(FindCoordinator, find_coordinator::handle, Resources),
-    api!(SaslHandshake, sasl::handshake, Nothing),
-    api!(SaslAuthenticate, sasl::authenticate, Nothing),
-    api!(CreateTopics, create_topics::handle, Resources),
-    api!(DeleteTopics, delete_topics::handle, Resources),
-    api!(DescribeConfigs, describe_configs::handle, Resources),
-    api!(AlterConfigs, alter_configs::handle, Resources),
-    api!(CreatePartitions, create_partitions::handle, Resources),
-    api!(IncrementalAlterConfigs, alter_configs::handle_incremental, Resources),
-    api!(DescribeCluster, describe_cluster::handle, Resources),
-    api!(DescribeAcls, acls::describe, Describe),
-    api!(CreateAcls, acls::create, Alter),
-    api!(DeleteAcls, acls::delete, Alter),
-    api!(DescribeLogDirs, log_dirs::describe, Describe),
-    api!(AlterReplicaLogDirs, log_dirs::alter, Alter),
-    api!(ElectLeaders, elect_leaders::handle, Alter),
-    api!(AlterPartitionReassignments, reassignments::alter, Alter),
-    api!(ListPartitionReassignments, reassignments::list, Describe),
-    api!(DescribeClientQuotas, client_quotas::describe, DescribeConfigs),
-    api!(AlterClientQuotas, client_quotas::alter, AlterConfigs),
-    api!(DescribeUserScramCredentials, user_credentials::describe, Describe),
-    api!(AlterUserScramCredentials, user_credentials::alter, Alter),
-    api!(CreateDelegationToken, delegation_tokens::create, Resources),
-    api!(RenewDelegationToken, delegation_tokens::renew, Resources),
-    api!(ExpireDelegationToken, delegation_tokens::expire, Resources),
-    api!(DescribeDelegationToken, delegation_tokens::describe, Resources),
-    api!(UpdateFeatures, kraft::update_features, Alter),
-    api!(Envelope, kraft::envelope, Nothing),
-    api!(ConsumerGroupHeartbeat, group_heartbeat::handle_consumer, Resources),
-    api!(ConsumerGroupDescribe, group_describe::handle_consumer, Resources),
-    api!(ShareGroupHeartbeat, group_heartbeat::handle_share, Resources),
-    api!(ShareGroupDescribe, group_describe::handle_share, Resources),
+    api!(LeaderAndIsr, cluster::control::leader_and_isr, ClusterAction),
+    api!(StopReplica, cluster::control::stop_replica, ClusterAction),
+    api!(UpdateMetadata, cluster::control::update_metadata, ClusterAction),
+    api!(ControlledShutdown, cluster::control::controlled_shutdown, ClusterAction),
+    api!(AlterPartition, cluster::control::alter_partition, ClusterAction),
+    api!(AllocateProducerIds, cluster::control::allocate_producer_ids, ClusterAction),
+    api!(FindCoordinator, cluster::find_coordinator::handle, Resources),
+    api!(SaslHandshake, security::sasl::handshake, Nothing),
+    api!(SaslAuthenticate, security::sasl::authenticate, Nothing),
+    api!(CreateTopics, topics::create_topics::handle, Resources),
+    api!(DeleteTopics, topics::delete_topics::handle, Resources),
+    api!(DescribeConfigs, settings::describe_configs::handle, Resources),
+    api!(AlterConfigs, settings::alter_configs::handle, Resources),
+    api!(CreatePartitions, topics::create_partitions::handle, Resources),
+    api!(IncrementalAlterConfigs, settings::alter_configs::handle_incremental, Resources),
+    api!(DescribeCluster, cluster::describe_cluster::handle, Resources),
+    api!(DescribeAcls, security::acls::describe, Describe),
+    api!(CreateAcls, security::acls::create, Alter),
+    api!(DeleteAcls, security::acls::delete, Alter),
+    api!(DescribeLogDirs, cluster::log_dirs::describe, Describe),
+    api!(AlterReplicaLogDirs, cluster::log_dirs::alter, Alter),
+    api!(ElectLeaders, topics::elect_leaders::handle, Alter),
+    api!(AlterPartitionReassignments, topics::reassignments::alter, Alter),
+    api!(ListPartitionReassignments, topics::reassignments::list, Describe),
+    api!(DescribeClientQuotas, settings::client_quotas::describe, DescribeConfigs),
+    api!(AlterClientQuotas, settings::client_quotas::alter, AlterConfigs),
+    api!(DescribeUserScramCredentials, security::user_credentials::describe, Describe),
+    api!(AlterUserScramCredentials, security::user_credentials::alter, Alter),
+    api!(CreateDelegationToken, security::delegation_tokens::create, Resources),
+    api!(RenewDelegationToken, security::delegation_tokens::renew, Resources),
+    api!(ExpireDelegationToken, security::delegation_tokens::expire, Resources),
+    api!(DescribeDelegationToken, security::delegation_tokens::describe, Resources),
+    api!(UpdateFeatures, cluster::kraft::update_features, Alter),
+    api!(Envelope, cluster::kraft::envelope, Nothing),
+    api!(ConsumerGroupHeartbeat, groups::group_heartbeat::handle_consumer, Resources),
+    api!(ConsumerGroupDescribe, groups::group_describe::handle_consumer, Resources),
+    api!(ShareGroupHeartbeat, groups::group_heartbeat::handle_share, Resources),
+    api!(ShareGroupDescribe, groups::group_describe::handle_share, Resources),
     api!(ShareFetch, share::fetch::handle, Resources),
     api!(ShareAcknowledge, share::acknowledge::handle, Resources),
     api!(ReadShareGroupState, share::state::read, ClusterAction),
@@ -340,7 +285,7 @@ fn authorize_and_handle<R: Refusable>(
         return handler(call, request);
     }
     call.is_refused = true;
-    let why = refusals::message(&call, operations);
+    let why = security::refusals::message(&call, operations);
     let refusal = request.refused(call.api_version, &why.into());
     call.answer_now(&refusal)
 }
@@ -418,7 +363,10 @@ pub fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> Handled
     if versions.is_none_or(|versions| !versions.contains(header.api_version)) {
         if header.api_key == ApiKey::ApiVersions {
             peer.greeting.get_or_init(|| header.api_version);
-            return api_versions::answer_unsupported_version(broker, header.correlation_id);
+            return cluster::api_versions::answer_unsupported_version(
+                broker,
+                header.correlation_id,
+            );
         }
         debug!(
             "{} of {}: version {} is not served",
@@ -451,7 +399,7 @@ pub fn dispatch(broker: &Arc<Broker>, peer: &Arc<Peer>, frame: Bytes) -> Handled
         let body = frame.slice(frame.len() - decoder.remaining()..);
         return Handled::barrier(handle_when_ready(api, call, body));
     }
-    admin_order::handle(api, call, &mut decoder)
+    request::admin_order::handle(api, call, &mut decoder)
 }
 
 /// Whether the handler of this API finds the lease or the vouches that it needs. A produce waits in its handler.
@@ -527,7 +475,7 @@ async fn handle_when_ready(api: &'static Api, call: Call, body: Bytes) -> Handle
     }
 
     broker.lease.wait_until(|| has_lease_for(broker, api.key)).await;
-    admin_order::handle(api, call, &mut Decoder::bounded(&body, MAX_DECODED_BYTES))
+    request::admin_order::handle(api, call, &mut Decoder::bounded(&body, MAX_DECODED_BYTES))
 }
 
 #[cfg(test)]

@@ -392,7 +392,7 @@ fn scripts_and_their_variables_are_explained() {
 }
 
 /// Modules of handlers that answer with an error alone.
-const REFUSING: [&str; 2] = ["kraft::", "sasl::"];
+const REFUSING: [&str; 2] = ["cluster::kraft::", "security::sasl::"];
 
 /// Every request of Kafka's protocol has a handler, and those that are always refused stand in the list of these.
 #[test]

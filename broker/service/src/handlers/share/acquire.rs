@@ -28,8 +28,10 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 
 use super::session::{PendingAcks, check_led, denied_topics};
-use crate::handlers::access::DeniedNames;
-use crate::handlers::{Call, group_configs, offload};
+use crate::handlers::Call;
+use crate::handlers::request::offload;
+use crate::handlers::security::access::DeniedNames;
+use crate::handlers::settings::group_configs;
 use crate::service::coordinators::share::Confirmation;
 
 /// A read with `read_committed` lists the aborted transactions of all its bytes.

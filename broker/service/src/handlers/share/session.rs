@@ -13,8 +13,8 @@ use broker_storage::metadata::ClusterImage;
 use proto::kafka::{ErrorCode, Str};
 
 use crate::handlers::Call;
-use crate::handlers::access::DeniedNames;
 use crate::handlers::records::leader_of;
+use crate::handlers::security::access::DeniedNames;
 use crate::service::coordinators::share::{Confirmation, ShareRuntime};
 use crate::service::inquiry::clients::Direction;
 

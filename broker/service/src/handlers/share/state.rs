@@ -11,7 +11,7 @@ use proto::kafka::messages::write_share_group_state::{
 };
 use proto::kafka::{ErrorCode, Str};
 
-use crate::handlers::refusals::Refusable;
+use crate::handlers::security::refusals::Refusable;
 use crate::handlers::{Call, Handled};
 use crate::service::coordinators::share::calls::{
     from_wire_runs, read_local, to_wire_runs, write_local,

@@ -1,24 +1,27 @@
 """Runs the tests that cargo has built, the clients' own suites and the short endurance plans. scripts/test.sh calls it.
 
 Each process test has a process and a log of its own. Most of them wait for timeouts of the servers, so a further one starts
-whenever a core is idle. Nothing is run again: a failure is final.
+whenever a core is idle. The simulations have no real clock, so they run at the lowest priority, and get the time that the
+other jobs leave. Nothing is run again: a failure is final.
 
 The basic part starts every job except the clients' suites and the slow tests of long-tests.txt. A test that asks the harness
 for more than Rust and Python ends at once as deferred. The jobs that did run are recorded, and the extended part runs all
 others. So each job belongs to exactly one part, and a new test needs no entry in any list.
 """
 
-from __future__ import annotations
-
 import argparse
+import contextlib
 import dataclasses
+import functools
 import json
 import os
 import pathlib
 import re
+import resource
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -29,6 +32,8 @@ LIMIT_S = 1200
 LIMIT_OF_ALL_S = 4 * 3600
 POLL_S = 0.05
 COSTLIEST_JOBS = 10
+LOWEST_PRIORITY = 19
+CORES = os.sched_getaffinity(0)
 # The time over which idle cores are measured.
 SAMPLE_S = 0.4
 # These tests share the images that their process builds.
@@ -55,6 +60,10 @@ class Job:
     ended: float = 0
     cpu: float = 0
     counts: tuple = (0, 0, 0)
+
+    @property
+    def is_background(self) -> bool:
+        return self.stage == "simulation"
 
 
 def executables(messages):
@@ -181,34 +190,62 @@ def choose_jobs(jobs, options):
     return sorted(jobs, key=lambda job: (not job.runs_alone, position(job, slow + long["basic"])))
 
 
-class IdleCores:
-    """Measures how many cores were idle lately.
+@dataclasses.dataclass(frozen=True)
+class CoreTimes:
+    """The seconds that our cores have spent since the boot, and the moment at which they were read."""
 
-    Work at a lower priority does not count as idle, because Linux lets it give way only within its own scheduling group.
-    """
+    moment: float
+    idle: float
+    waiting_for_disk: float
+    at_low_priority: float
 
-    def __init__(self):
-        self.time, self.ticks = time.monotonic(), self.read()
-
-    @staticmethod
-    def read():
-        cores = {f"cpu{number}" for number in os.sched_getaffinity(0)}
+    @classmethod
+    def read(cls) -> CoreTimes:
+        names = {f"cpu{number}" for number in CORES}
         rows = (line.split() for line in pathlib.Path("/proc/stat").read_text().splitlines())
-        return sum(int(row[4]) for row in rows if row[0] in cores)
+        ours = [row for row in rows if row[0] in names]
 
-    def sample(self):
-        """Returns the idle cores since the previous sample, or 0 if that was too recent."""
-        now = time.monotonic()
-        if now - self.time < SAMPLE_S:
+        def seconds(column: int) -> float:
+            return sum(int(row[column]) for row in ours) / os.sysconf("SC_CLK_TCK")
+
+        return cls(time.monotonic(), idle=seconds(4), waiting_for_disk=seconds(5), at_low_priority=seconds(2))
+
+
+class SpareCores:
+    """Measures how many cores were idle lately, or had only work that gives way to a further job."""
+
+    def __init__(self) -> None:
+        self.last = CoreTimes.read()
+
+    def sample(self) -> float:
+        """Returns the spare cores since the previous sample, or 0 if that was too recent."""
+        if time.monotonic() - self.last.moment < SAMPLE_S:
             return 0
-        ticks = self.read()
-        idle = (ticks - self.ticks) / os.sysconf("SC_CLK_TCK") / (now - self.time)
-        self.time, self.ticks = now, ticks
-        return idle
+        before, now = self.last, CoreTimes.read()
+        self.last = now
+        spare = now.idle - before.idle + now.at_low_priority - before.at_low_priority
+        return spare / (now.moment - before.moment)
 
 
 def log_of(job, options):
     return options.logs / f"{job.name.replace('::', '.')}.log"
+
+
+def enter_background(limit_s: int) -> None:
+    """Gives this process a session of its own, the lowest priority, and a limit on its CPU time."""
+    os.setsid()
+    os.nice(LOWEST_PRIORITY)
+    resource.setrlimit(resource.RLIMIT_CPU, (limit_s, limit_s))
+    # Where Linux shares the cores among sessions first, the session needs that priority too. Servers that detach have their own.
+    with contextlib.suppress(OSError):
+        pathlib.Path("/proc/self/autogroup").write_text(str(LOWEST_PRIORITY))
+
+
+def time_limit(job: Job, options: argparse.Namespace) -> int:
+    """Returns the seconds that a job may take. For one in the background, that is its CPU time."""
+    if options.all or options.ignored:
+        return LIMIT_OF_ALL_S
+    return 2 * LIMIT_S if job.name.endswith(ONE_PROCESS) else LIMIT_S
 
 
 def start(job, options):
@@ -217,9 +254,10 @@ def start(job, options):
     if options.part == "basic" and not job.is_whole_program:
         env["TEST_BASIC"] = "1"
 
+    prepare = functools.partial(enter_background, time_limit(job, options)) if job.is_background else os.setpgrp
     with log_of(job, options).open("wb") as log:
         job.process = subprocess.Popen(
-            job.command, cwd=job.folder, env=env, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=os.setpgrp
+            job.command, cwd=job.folder, env=env, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=prepare
         )
     job.started = time.monotonic()
 
@@ -242,9 +280,8 @@ def count_results(text):
 
 def finish(job, progress, options):
     """Reports a job if it has ended, and returns whether it has."""
-    limit = LIMIT_OF_ALL_S if options.all or options.ignored else LIMIT_S
-    if job.name.endswith(ONE_PROCESS):
-        limit = max(limit, 2 * LIMIT_S)
+    # A job in the background may get no core until all others have ended.
+    limit = time_limit(job, options) + (LIMIT_OF_ALL_S if job.is_background else 0)
     is_late = time.monotonic() - job.started > limit
     if is_late:
         kill(job)
@@ -270,36 +307,40 @@ def finish(job, progress, options):
     return True
 
 
-def choose_next(waiting: list[Job], running: list[Job]) -> Job | None:
-    """Returns the first job that may start next to the running ones.
+def choose_next(waiting: list[Job], running: list[Job], has_room: bool) -> Job | None:
+    """Returns the first job that may start next to the running ones. `has_room` is about those in the foreground.
 
-    The jobs that need a quiet machine come first, so at most one simulation runs when one of them starts.
+    The jobs that need a quiet machine come first, so no other job runs in the foreground when one of them starts.
     """
-    if any(job.runs_alone for job in running):
-        return None
-    if not any(job.is_timed for job in running):
-        return next(iter(waiting), None)
+    first = next((job for job in waiting if not job.is_background), None)
+    foreground = [job for job in running if not job.is_background]
+    needs_quiet = any(job.runs_alone or job.is_timed for job in foreground)
+    if first and has_room and not needs_quiet:
+        return first
 
-    # A timed job waits most of its time. One simulation uses that time, and causes no bursts of load.
-    simulations = (job for job in waiting if job.stage == "simulation")
-    return next(simulations, None) if len(running) == 1 else None
+    # A job that needs a quiet machine always finds a core without a simulation.
+    is_quiet_next = first is not None and (first.runs_alone or first.is_timed)
+    cores = max(len(CORES) - 1, 1) if needs_quiet or is_quiet_next else len(CORES)
+    if len(running) - len(foreground) >= cores:
+        return None
+    return next((job for job in waiting if job.is_background), None)
 
 
 def run(jobs, options):
-    cores = len(os.sched_getaffinity(0))
     # Most basic tests wait for half of their time, and end before a sample shows an idle core.
-    min_jobs = options.jobs or (2 * cores + 1 if options.part == "basic" else cores + 1)
-    max_jobs = options.jobs or 6 * cores
-    waiting, running, idle = list(jobs), [], IdleCores()
+    min_jobs = options.jobs or (2 * len(CORES) + 1 if options.part == "basic" else len(CORES) + 1)
+    max_jobs = options.jobs or 6 * len(CORES)
+    waiting, running, spare = list(jobs), [], SpareCores()
     try:
         while waiting or running:
             for job in list(running):
                 ended = len(jobs) - len(waiting) - len(running)
                 if finish(job, f"{ended + 1}/{len(jobs)}", options):
                     running.remove(job)
-            has_room = idle.sample() >= 0.5 or len(running) < min_jobs
-            chosen = choose_next(waiting, running)
-            if chosen and has_room and len(running) < max_jobs:
+            count = sum(not job.is_background for job in running)
+            has_room = count < max_jobs and (spare.sample() >= 0.5 or count < min_jobs)
+            chosen = choose_next(waiting, running, has_room)
+            if chosen and len(running) != options.jobs:
                 start(chosen, options)
                 waiting.remove(chosen)
                 running.append(chosen)
@@ -330,6 +371,12 @@ def print_costliest(jobs: list[Job]) -> None:
         print(f"{job.cpu:8.1f} s  {job.name}")
 
 
+def print_idle_time(start: CoreTimes, end: CoreTimes) -> None:
+    idle = end.idle - start.idle + end.waiting_for_disk - start.waiting_for_disk
+    total = (end.moment - start.moment) * len(CORES)
+    print(f"\n{idle / 60:.1f} of {total / 60:.1f} core-minutes were idle.")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("messages", type=pathlib.Path, help="the output of cargo with --message-format=json")
@@ -350,7 +397,11 @@ def main():
     if not found:
         sys.exit("no test matches")
     jobs = choose_jobs(found, options)
-    run(jobs, options)
+    started = CoreTimes.read()
+    # The tests of deploy.sh all install the same packages.
+    with tempfile.TemporaryDirectory(prefix="zktest-packages-") as packages:
+        os.environ.setdefault("TEST_PACKAGE_CACHE", packages)
+        run(jobs, options)
 
     jobs = [job for job in jobs if not job.is_deferred]
     if options.part == "basic":
@@ -358,6 +409,7 @@ def main():
         left = len(found) - len(jobs)
         print(f"{left} other tests are slow, or need more than Rust and Python. scripts/test.sh extended runs them.")
     print_costliest(jobs)
+    print_idle_time(started, CoreTimes.read())
     summarize(jobs, options)
     sys.exit(any(job.counts[1] for job in jobs))
 

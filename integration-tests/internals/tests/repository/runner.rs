@@ -99,6 +99,28 @@ fn costliest_job_is_listed_first() {
 }
 
 #[test]
+fn idle_cores_are_counted() {
+    let (finished, _) = run_tests(PASSES, &[]);
+    let output = finished.success();
+
+    let line = output.lines().find_map(|line| line.strip_suffix(" core-minutes were idle."));
+    let (idle, total) = line.unwrap().split_once(" of ").unwrap();
+    assert!(idle.parse::<f64>().is_ok() && total.parse::<f64>().is_ok(), "{output}");
+}
+
+#[test]
+fn only_simulations_get_the_lowest_priority() {
+    let note = r#"echo "nice $(nice)" >> "${0%/*}/started""#;
+    let build = Build::new(&format!("{note}\n{PASSES}"));
+    build.add_program("sim", "simulations", &format!("{PROGRAM}{note}\n{PASSES}\n"));
+    let own = run(Command::new("nice"), b"").success();
+
+    let (finished, started) = build.run(&[]);
+    finished.success();
+    assert_eq!(started, format!("tests usual\nnice {own}simulations usual\nnice 19\n"));
+}
+
+#[test]
 fn all_adds_the_ignored_tests() {
     let (finished, started) = run_tests(PASSES, &["--all"]);
     finished.success();

@@ -1,12 +1,8 @@
-"""Markers and the released fixtures configure the servers, and a project's own fixtures of those names do not."""
-
-from __future__ import annotations
+"""Markers configure the servers, and a project's own fixtures of those names do not."""
 
 import pytest
 
 from zookeeper_kafka import Broker, Settings, ZooKeeper
-
-OF_SERVER = {"compression.type": "lz4"}
 
 
 def read_file(broker: Broker) -> list[str]:
@@ -37,10 +33,19 @@ class TestFixturesThatNeedTheServers:
 
 
 class TestIndependentFixtures:
-    @pytest.fixture(params=[OF_SERVER, {**OF_SERVER, "bootstrap.servers": "localhost"}, object()])
-    def kafka_settings(self, request: pytest.FixtureRequest) -> object:
-        return request.param
+    @pytest.fixture
+    def kafka_settings(self) -> Settings:
+        return {"compression.type": "lz4"}
 
-    def test_only_settings_of_a_server_apply(self, kafka_broker: Broker, request: pytest.FixtureRequest) -> None:
-        is_of_server = request.getfixturevalue("kafka_settings") is OF_SERVER
-        assert ("compression.type=lz4" in read_file(kafka_broker)) == is_of_server
+    def test_fixture_is_left_to_the_test(self, kafka_broker: Broker, kafka_settings: Settings) -> None:
+        assert "compression.type=lz4" not in read_file(kafka_broker)
+
+    def test_unused_fixture_gets_a_warning(self, request: pytest.FixtureRequest) -> None:
+        with pytest.warns(UserWarning, match="ignore the fixture kafka_settings"):
+            broker = request.getfixturevalue("kafka_broker")
+        assert "compression.type=lz4" not in read_file(broker)
+
+    @pytest.mark.filterwarnings("error")
+    @pytest.mark.kafka_settings
+    def test_empty_marker_ends_the_warning(self, kafka_broker: Broker) -> None:
+        assert kafka_broker.is_running

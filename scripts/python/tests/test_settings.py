@@ -1,7 +1,5 @@
 """The user's settings apply, and the user's environment does not."""
 
-from __future__ import annotations
-
 import os
 import socket
 from contextlib import suppress
@@ -29,7 +27,7 @@ def find_listening_hosts(pids: list[int]) -> list[str]:
     return [address.split(":")[0] for address in addresses]
 
 
-@pytest.mark.parametrize("kafka_settings", [{"broker.rack": "é\\😀", "auto.create.topics.enable": False}])
+@pytest.mark.kafka_settings({"broker.rack": "é\\😀", "auto.create.topics.enable": False})
 def test_settings_reach_the_broker_and_the_topic(kafka_broker: Broker) -> None:
     describe = ["--bootstrap-server", kafka_broker.address, "--describe"]
     settings = run("kafka-configs.sh", *describe, "--all", "--broker", "1")
@@ -42,7 +40,7 @@ def test_settings_reach_the_broker_and_the_topic(kafka_broker: Broker) -> None:
     assert "retention.ms=1234" in topic
 
 
-@pytest.mark.parametrize("zookeeper_settings", [{"tickTime": 123, "4lw.commands.whitelist": "conf"}])
+@pytest.mark.zookeeper_settings({"tickTime": 123, "4lw.commands.whitelist": "conf"})
 def test_settings_reach_zookeeper(zookeeper_server: ZooKeeper) -> None:
     tool = ["kafka-run-class.sh", "org.apache.zookeeper.client.FourLetterWordMain"]
     assert "tickTime=123" in run(*tool, "127.0.0.1", str(zookeeper_server.port), "conf")

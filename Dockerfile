@@ -3,7 +3,7 @@
 #   docker build --target zk-server --tag localhost/zk-server .
 #   docker build --target broker --tag localhost/broker .
 
-# The compiler comes from this Debian, and so do the shell and the libraries of the images.
+# The shell and the libraries of the images come from this Debian. The scripts get Rust from rustup, and Python from uv.
 ARG BASE=debian:12-slim
 
 # This stage compiles for the target platform, and runs none of its programs. So no build needs an emulator.
@@ -11,12 +11,12 @@ ARG BASE=debian:12-slim
 FROM --platform=$BUILDPLATFORM $BASE AS build
 COPY scripts/setup.sh /setup.sh
 RUN bash -c '. /setup.sh && install_packages "The build needs its tools." --no-install-recommends \
-    ca-certificates git python3-pip rsync "$(rust_package rustc)" "$(rust_package cargo)"'
+    ca-certificates curl gcc git libc6-dev python3-pip rsync'
 COPY . /context
 ARG TARGETARCH
 # A profile of Cargo.toml. With `quickstart`, the build ends sooner and the servers run slower. Releases have `packaged`.
 ARG PROFILE=release
-# The cache keeps cargo's registry and target folder for the next build.
+# The cache keeps Rust, Python, and cargo's registry and target folder for the next build.
 RUN --mount=type=cache,id=zookeeper-kafka,target=/cache,sharing=locked \
     bash /context/scripts/package/build-stage.sh "$TARGETARCH" "$PROFILE"
 

@@ -27,12 +27,17 @@
 # 5 GB in /dev/shm and a limit of 20,000 open files, and checks that first. If a load fails, the others still run, and the exit status is 1.
 set -euo pipefail
 root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)
+# shellcheck source=scripts/setup.sh
+. "$root/scripts/setup.sh"
 case ${1:-} in
   -h | --help)
     sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$0"
     exit 0
     ;;
-  wheel) exec python3 "$root/integration-tests/bench/measure_wheel.py" "${@:2}" ;;
+  wheel)
+    need_python
+    exec python3 "$root/integration-tests/bench/measure_wheel.py" "${@:2}"
+    ;;
 esac
 binaries='' options=()
 while (($#)); do
@@ -51,7 +56,6 @@ while (($#)); do
   shift
 done
 cd "$root"
-. scripts/setup.sh
 need_rust
 run_cargo build --release --locked --bins -p zk-server -p broker -p kafka-tools -p bench
 # What was just built, also where another build is newer.

@@ -66,10 +66,10 @@ if [ -z "$binaries" ]; then
   root=$source_dir
   . "$root/scripts/setup.sh"
   if [ ! -x "$binaries/broker" ] || [ ! -x "$binaries/zk-server" ]; then
-    need_rust
     build=yes
   # after a `git pull` they are of yesterday
   elif [ -n "$(find "$root"/{proto,zk-server,broker,scripts} -name '*.rs' -newer "$binaries/broker" -print -quit)" ]; then
+    add_cargo_folder
     if ! command -v cargo > /dev/null; then
       echo "install.sh: the programs in $binaries are older than their sources: build them first, as who built them before:" \
         "cargo build --release --locked (add --jobs 1 with less than 8 GB of memory)" >&2
@@ -77,7 +77,7 @@ if [ -z "$binaries" ]; then
     fi
     build=yes
   fi
-  [ -z "${build:-}" ] || (cd "$root" && CARGO_TARGET_DIR=target run_cargo build --release --locked)
+  [ -z "${build:-}" ] || (cd "$root" && need_rust && CARGO_TARGET_DIR=target run_cargo build --release --locked)
 fi
 for name in zk-server zk-cli zk-txnlog zk-snapshot zk-cleanup broker kafka-tools; do
   [ -x "$binaries/$name" ] && continue

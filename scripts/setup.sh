@@ -1,6 +1,13 @@
 # shellcheck shell=bash
 # Sourced by quickstart.sh, test.sh and others, never run: what is missing on a fresh Debian is installed with apt where the
-# user is root or has sudo, and named with the exact command otherwise. All scripts compile through run_cargo.
+# user is root or has sudo, and named with the exact command otherwise. Debian's Rust, Python and Go are too old, so the
+# functions need_* fetch newer ones for this run's PATH. They change no shell profile. All scripts compile through run_cargo.
+# shellcheck disable=SC2154 # the sourcing script sets root
+
+# Cargo.toml has the version of Rust. The functions accept each later release too.
+python_version=3.15
+go_version=1.27.5
+uv_version=0.14
 
 # Whether this user may install packages. Asks for the password of sudo if the input is a terminal.
 may_install() {
@@ -33,10 +40,13 @@ install_packages() {
   $sudo apt-get update -q && $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -q "$@"
 }
 
+# Prints the folder for the fetched program $1.
+tool_folder() { (cd "$root" && realpath -m "${CARGO_TARGET_DIR:-target}/$1"); }
+
 # Puts the program $1 on the PATH, or fails. Debian 12 has no package of cargo-deny or actionlint.
 need_linter() {
   local prefix
-  prefix=$(realpath -m "${CARGO_TARGET_DIR:-target}/$1")
+  prefix=$(tool_folder "$1")
   PATH=$PATH:$prefix/bin
   command -v "$1" > /dev/null && return
 
@@ -50,8 +60,7 @@ need_linter() {
     echo "$1 is missing. Building it in $prefix"
     case $1 in
       cargo-deny) run_cargo install --locked --root "$prefix" cargo-deny ;;
-      # Later versions need a newer Go than that of Debian 12.
-      actionlint) GOBIN=$prefix/bin go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.7 ;;
+      actionlint) need_go && GOBIN=$prefix/bin go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 ;;
     esac
   fi
   command -v "$1" > /dev/null
@@ -60,102 +69,170 @@ need_linter() {
 # Whether the version $1 is at least $2.
 at_least() { [ "$(printf '%s\n' "$2" "$1" | sort -V | head -n 1)" = "$2" ]; }
 
-# The version of rustc, or nothing if it is not installed.
-rust_version() { { rustc --version 2> /dev/null || true; } | cut -d' ' -f2; }
-
 is_ubuntu() { grep -qsE '^ID(_LIKE)?=.*ubuntu' /etc/os-release; }
 
-# Debian 12 ships newer compilers in addition to its old default, under other package names.
-rust_package() { # rustc, cargo, rustfmt or clippy
-  local codename
-  codename=$(. /etc/os-release 2> /dev/null; echo "${VERSION_CODENAME:-}")
-  case $codename:$1 in
-    bookworm:clippy) echo rust-web-clippy ;;
-    bookworm:*) echo "$1-web" ;;
-    *:clippy) echo rust-clippy ;;
-    *) echo "$1" ;;
-  esac
-}
+# Prints the version of rustc, or nothing if it is not installed.
+rust_version() { { rustc --version 2> /dev/null || true; } | cut -d' ' -f2; }
 
-# The oldest Rust that compiles the sources.
-# shellcheck disable=SC2154 # the sourcing script sets root
-oldest_rust() { sed -n 's/^rust-version = "\(.*\)"/\1/p' "$root/Cargo.toml"; }
+required_rust() { sed -n 's/^rust-version = "\(.*\)"/\1/p' "$root/Cargo.toml"; }
 
-has_rust() { command -v cargo > /dev/null && at_least "$(rust_version)" "$(oldest_rust)"; }
-
-# The shell in which rustup was installed does not have this folder on its PATH yet.
-add_cargo_folder() {
-  if [[ :$PATH: != *":$HOME/.cargo/bin:"* ]] || ! has_rust; then PATH=$HOME/.cargo/bin:$PATH; fi
-}
+has_rust() { command -v cargo > /dev/null && at_least "$(rust_version)" "$(required_rust)"; }
 
 # Whether rustup manages the compiler on the PATH.
 is_rust_from_rustup() { [ "$(rustup which rustc 2> /dev/null)" -ef "$(rustc --print sysroot 2> /dev/null)/bin/rustc" ]; }
 
-# Whether apt is known to offer only an older Rust, as that of Ubuntu 24.04 does.
-is_rust_of_apt_too_old() {
-  local offered
-  # Debian 12 replaces its newer compiler in updates, which apt may not know yet.
-  [ "$(rust_package rustc)" = rustc ] || return 1
-  offered=$(LC_ALL=C apt-cache policy rustc 2> /dev/null | sed -n 's/^ *Candidate: \([0-9][0-9.]*\).*/\1/p')
-  [ -n "$offered" ] && ! at_least "$offered" "$(oldest_rust)"
+# The user's shell may not have rustup's folder on its PATH, or only after Debian's compiler.
+add_cargo_folder() {
+  local folder=${CARGO_HOME:-$HOME/.cargo}/bin
+  if [[ :$PATH: != *":$folder:"* ]] || ! has_rust; then PATH=$folder:$PATH; fi
 }
 
-# Ends the script with the commands that install rustup's current Rust on this system.
-exit_for_rustup() { # reason
-  local command sudo='sudo '
-  [ "$(id -u)" != 0 ] || sudo=
-  if command -v rustup > /dev/null; then
-    command='rustup update stable && rustup default stable'
-  elif apt-cache show rustup &> /dev/null; then
-    command="${sudo}apt-get install -y rustup && rustup default stable"
-  else
-    command='curl -sSf https://sh.rustup.rs | sh -s -- -y && . ~/.cargo/env'
-    command -v curl > /dev/null || command="${sudo}apt-get install -y curl && $command"
-  fi
-  echo "$1 Run this, and then try again: $command" >&2
-  exit 1
+# Selects for this run an installed release of rustup that is new enough, or fails.
+select_toolchain() {
+  local name compiler
+  for name in $(rustup toolchain list 2> /dev/null | grep -oE '^(stable|[0-9])[^ ]*'); do
+    compiler=$(rustup which --toolchain "$name" rustc 2> /dev/null) || continue
+    PATH=${compiler%/*}:$PATH has_rust || continue
+    export RUSTUP_TOOLCHAIN=$name PATH=${compiler%/*}:$PATH
+    return 0
+  done
+  return 1
 }
+
+# Puts an installed Rust that is new enough on the PATH, or fails.
+find_rust() {
+  add_cargo_folder
+  has_rust || select_toolchain
+}
+
+# Installs rustup in cargo's folder, from the system's package if there is one. Only curl needs root.
+install_rustup_for_user() (
+  set -o pipefail
+  local options=(-y --quiet --no-modify-path --default-toolchain none) work
+  # The package's program uses the library of curl too.
+  command -v curl > /dev/null || install_packages "rustup needs curl." curl ca-certificates || exit
+  export RUSTUP_INIT_SKIP_PATH_CHECK=yes
+
+  work=$(tool_folder rustup)
+  mkdir -p "$work" && cd "$work" || exit
+  if apt-get download -q rustup 2> /dev/null && dpkg-deb -x rustup_*.deb . && cp usr/bin/rustup rustup-init; then
+    ./rustup-init "${options[@]}" > /dev/null && exit
+  fi
+  curl --proto '=https' -sSf https://sh.rustup.rs | sh -s -- "${options[@]}" > /dev/null
+)
+
+install_rustup() {
+  # The package also gives the user's own shell a cargo. It conflicts with the packages rustc and cargo, which must stay.
+  if ! command -v rustc > /dev/null && [ -n "$(apt-cache show rustup 2> /dev/null)" ] && may_install; then
+    install_packages "rustup is missing." --no-remove --no-install-recommends rustup && return
+  fi
+  echo "rustup is missing. Installing it in ${CARGO_HOME:-$HOME/.cargo}/bin"
+  install_rustup_for_user
+}
+
+# Selects a toolchain of rustup for this run, and installs what is missing. It becomes the default only if rustup has none.
+need_toolchain_of_rustup() {
+  local version
+  select_toolchain && return
+
+  version=$(required_rust)
+  echo "Rust $version or newer is needed. Installing it with rustup for this user."
+  if ! command -v rustup > /dev/null && ! install_rustup; then
+    echo "rustup could not be installed. Get it from https://rustup.rs, and then try again."
+    exit 1
+  fi
+  if ! rustup toolchain install "$version" --no-self-update --profile minimal --component clippy,rustfmt || ! select_toolchain; then
+    echo "Rust $version could not be installed. Check the network, and then try again."
+    exit 1
+  fi
+} >&2
 
 # Puts a Rust that is new enough on the PATH, as cargo and rustc, and a C compiler for its linker.
 need_rust() {
-  local packages=()
-  add_cargo_folder
-  command -v cc > /dev/null || packages+=(gcc libc6-dev)
-  # The programs of rustup would hide those of a package.
-  if ! has_rust && ! command -v rustup > /dev/null && ! is_rust_of_apt_too_old; then
-    packages+=("$(rust_package rustc)" "$(rust_package cargo)")
-  fi
-  if [ ${#packages[@]} -gt 0 ]; then
-    install_packages "A C compiler and Rust $(oldest_rust) or newer are needed." "${packages[@]}" || exit 1
+  command -v cc > /dev/null || install_packages "A C compiler is needed." gcc libc6-dev || exit 1
+  find_rust || need_toolchain_of_rustup
+}
+
+# Installs a package of PyPI without its dependencies in a folder.
+fetch_wheel() { # requirement folder
+  PIP_ROOT_USER_ACTION=ignore python3 -m pip install --quiet --disable-pip-version-check --no-deps --only-binary :all: \
+    --upgrade --target "$2" "$1"
+}
+
+# Runs uv. If it is missing or too old to know our Python, it comes from PyPI, with the pip of any Python.
+run_uv() (
+  has_uv() { at_least "$(uv --version 2> /dev/null | cut -d' ' -f2)" "$uv_version"; }
+  prefix=$(tool_folder uv)
+  PATH=$prefix/bin:$PATH
+
+  if ! has_uv; then
+    if ! python3 -m pip --version &> /dev/null; then
+      install_packages "uv comes with Python's pip." --no-install-recommends python3-pip || exit
+      # A virtual environment would hide that pip.
+      PATH=$prefix/bin:/usr/bin:$PATH
+    fi
+    fetch_wheel "uv>=$uv_version" "$prefix" || exit
     hash -r
   fi
-  has_rust || exit_for_rustup "Rust $(oldest_rust) or newer is needed."
+  uv "$@"
+)
+
+has_python() {
+  python3 -c "import ensurepip, pip, sys, venv; sys.exit(sys.version_info < (${python_version/./, }))" 2> /dev/null
 }
 
-# Puts exactly the oldest Rust on the PATH, with its Clippy and its rustfmt. Debian 13 has that version.
-need_oldest_rust() {
-  local oldest prefix program
-  oldest=$(oldest_rust)
-  prefix=$(realpath -m "${CARGO_TARGET_DIR:-target}/rust-$oldest")
-  add_cargo_folder
-  [[ $(rust_version) != "$oldest".* ]] || return 0
+# Puts the Python that uv has installed in the folder $1 on the PATH, or fails.
+select_python() {
+  local folder
+  for folder in "$1/cpython-$python_version".*/bin; do
+    PATH=$folder:$PATH has_python || continue
+    PATH=$folder:$PATH
+    return 0
+  done
+  return 1
+}
 
-  if command -v micromamba > /dev/null; then
-    [ -d "$prefix/links" ] || micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "rust=$oldest"
-    # The other programs of that installation would hide the system's.
-    mkdir -p "$prefix/links"
-    for program in cargo cargo-clippy cargo-fmt clippy-driver rustc rustdoc rustfmt; do
-      ln -sf "../bin/$program" "$prefix/links/"
-    done
-    PATH=$prefix/links:$PATH
-  elif command -v rustup > /dev/null; then
-    rustup toolchain install "$oldest" --no-self-update --profile minimal --component clippy,rustfmt
-    export RUSTUP_TOOLCHAIN=$oldest
+# Puts a Python that is new enough on the PATH as python3, with venv and pip.
+need_python() {
+  local prefix
+  has_python && return
+  prefix=$(tool_folder python)
+  select_python "$prefix" && return
+
+  echo "Python $python_version or newer is needed, with venv and pip. Installing it with uv in $prefix"
+  if ! run_uv python install --no-bin --install-dir "$prefix" "$python_version" || ! select_python "$prefix"; then
+    echo "Python $python_version could not be installed. Try again, or put your own first in the PATH as python3."
+    exit 1
   fi
+} >&2
 
-  need_rust
-  [[ $(rust_version) = "$oldest".* ]] || exit_for_rustup "This run needs exactly Rust $oldest, which it gets from rustup."
+has_go() { at_least "$(GOTOOLCHAIN=local go env GOVERSION 2> /dev/null)" "go${go_version%.*}"; }
+
+# Copies Go into the folder $1. Its releases are modules, which any older Go downloads and checks against the database of checksums.
+fetch_go() {
+  local module
+  command -v go > /dev/null || install_packages "Go is missing." golang-go || return
+  module=golang.org/toolchain@v0.0.1-go$go_version.linux-$(go env GOHOSTARCH)
+  (cd / && go mod download "$module") || return
+
+  # Modules have no file modes. The program go gets its mode last, so an interrupted copy is repeated.
+  mkdir -p "$1"
+  cp -RT --no-preserve=mode "$(go env GOMODCACHE)/$module" "$1" && chmod -R +x "$1/pkg/tool" "$1/bin"
 }
+
+# Puts a Go that is new enough on the PATH, or fails.
+need_go() {
+  local prefix
+  has_go && return
+
+  prefix=$(tool_folder "go-$go_version")
+  if [ ! -x "$prefix/bin/go" ]; then
+    echo "Go ${go_version%.*} or newer is needed. Installing it in $prefix"
+    fetch_go "$prefix" || return
+  fi
+  PATH=$prefix/bin:$PATH
+  unset GOROOT
+} >&2
 
 # Prints the memory of the machine in kB, or the lowest limit among this process's cgroups and their parents.
 memory_kb() {

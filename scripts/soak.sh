@@ -55,25 +55,30 @@ cd "$root" || exit 1
 . scripts/setup.sh
 if [ "$only" = plateau ]; then
   [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || need_rust
+  need_python
   exec python3 integration-tests/plateau/run.py "${1:-60}"
 fi
 if [ "$only" = ordinary ] || [ "$only" = topics ] || [ "$only" = false-alarms ]; then
   [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || need_rust
+  need_python
   exec python3 integration-tests/endurance/run.py "$only" "$@"
 fi
 if [ "$only" = operator ] || [ "$only" = nodes ]; then
   [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || need_rust
+  need_python
   exec python3 integration-tests/endurance/run.py "--$only" "$minutes"
 fi
 if [ "$only" = endurance ] || [ "$only" = failover ]; then
   [ "$only" = endurance ] || minutes=failover
   [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || [ "${ENDURANCE_SIDE:-}" = apache ] || need_rust
+  need_python
   exec python3 integration-tests/endurance/run.py "$minutes"
 fi
 need_rust
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 # With CI=true a machine that cannot run them is a failure, not a pass.
 histories() {
+  need_go || return
   CI=true HISTORY_MINUTES=$minutes run_cargo test --workspace --test zk -- --nocapture --exact histories::registers_and_locks_are_linearizable
 }
 if [ "$only" = sequences ]; then

@@ -42,10 +42,6 @@ integration  real processes, ours and Apache's"
 basic_stages=(fmt build unit simulation integration)
 extended_stages=(deny python shell workflow clippy build unit simulation clients integration)
 
-# The versions of clippy that the sources were checked with: those of Rust 1.85 to 1.100.
-lints_from=0.1.85 lints_to=0.1.100
-clippy_version() { cargo clippy --version 2> /dev/null | cut -d' ' -f2; }
-
 whole_workspace=(--color never --config term.quiet=false --workspace --all-targets --locked)
 
 stage_fmt() { cargo fmt --all --check; }
@@ -108,32 +104,19 @@ stage_clippy() {
   run_cargo clippy "${whole_workspace[@]}" 2>&1 | tee "$logs/clippy.log" || return
   grep -E '^warning: `[^`]+` .* generated [0-9]+ warning' "$logs/clippy.log" || return 0
   # A future compiler has lints that the code cannot follow yet.
-  at_least "$lints_to" "$(clippy_version)" && return 1
-  echo "clippy $(clippy_version) is newer than $lints_to: its warnings are not a failure"
+  [[ $(rust_version) != "$(required_rust)".* ]] || return 1
+  echo "Rust $(rust_version) is newer than $(required_rust): its warnings are not a failure"
 }
 
-# Each of the functions need_* adds to `packages` those that this machine misses.
+# These functions add to `packages` those that this machine misses.
 need_program() { command -v "$1" > /dev/null || packages+=("${@:2}"); } # PROGRAM PACKAGE...
 need_file() { [ -e "$1" ] || packages+=("${@:2}"); }                   # FILE PACKAGE...
 
-need_venv() { python3 -c 'import ensurepip, venv' 2> /dev/null || packages+=(python3-venv); }
-
-need_rustfmt() {
-  cargo fmt --version &> /dev/null && return
-  if is_rust_from_rustup; then
-    rustup component add rustfmt
-  else
-    packages+=("$(rust_package rustfmt)")
-  fi
-}
-
-need_clippy() {
-  at_least "$(clippy_version)" "$lints_from" && return
-  if is_rust_from_rustup; then
-    rustup component add clippy
-  else
-    packages+=("$(rust_package clippy)")
-  fi
+# A toolchain that the user has installed may lack rustfmt or Clippy.
+need_component() { # COMMAND_OF_CARGO COMPONENT
+  cargo "$1" --version &> /dev/null && return
+  is_rust_from_rustup || need_toolchain_of_rustup
+  rustup component add "$2"
 }
 
 # Every Debian has these, except the smallest images.
@@ -148,8 +131,7 @@ need_peers() {
   # Old releases of Apache's programs need this JDK, even if a newer one is in the PATH.
   need_file /usr/lib/jvm/default-java/bin/javac default-jdk-headless
   need_program mvn maven
-  need_program go golang-go
-  need_venv
+  need_go
   need_program nc netcat-openbsd
   # Apache's scripts look with ps whether their server lives.
   need_program ps procps
@@ -194,18 +176,18 @@ prerequisites() {
   need_rust
   for name in "$@"; do
     packages=()
+    is_plain_stage "$name" || need_python
     case $name:$part in
-      fmt:*) need_rustfmt ;;
-      python:*) need_venv ;;
+      fmt:*) need_component fmt rustfmt ;;
+      python:*) need_python ;;
       shell:*) need_program shellcheck shellcheck ;;
       fuzz:*) need_program c++ g++ ;;
-      clippy:*) need_clippy ;;
+      clippy:*) need_component clippy clippy ;;
       build:*) need_program mold mold ;;
       clients:*) need_for_clients ;;
       integration:basic) need_standard_tools ;;
       integration:*) need_for_integration ;;
     esac
-    is_plain_stage "$name" || need_program python3 python3
 
     [ ${#packages[@]} = 0 ] || echo "The stage $name needs: ${packages[*]}"
     missing+=("${packages[@]}")

@@ -17,11 +17,11 @@ jobs:
       matrix:
         # An ARM processor reorders accesses to memory, as that of a Raspberry Pi does.
         runner: [ubuntu-latest, ubuntu-24.04-arm]
-        # Debian 13 has the oldest Rust that compiles the sources, and Debian 12 gets newer ones as updates.
+        # The scripts get rustup from a package on Debian 13, and from its own installer on Debian 12.
         debian: [bookworm, trixie]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
-    # The scripts install Debian's packages. Tests wait for detached servers to end, so an init process has to reap those.
+    # The scripts install Debian's packages, Rust and Python. Tests wait for detached servers to end, so an init process has to reap those.
     # The simulated disks are in /dev/shm, for which Docker's default is 64 MB.
     container:
       image: debian:${{ matrix.debian }}
@@ -72,7 +72,7 @@ jobs:
             ~/.cargo/registry/index
           key: cargo-extended-${{ hashFiles('Cargo.lock') }}
           restore-keys: cargo-extended-
-      # With micromamba, the scripts get the oldest Rust, cargo-deny, actionlint and Compose from conda-forge.
+      # With micromamba, the scripts get cargo-deny, actionlint and Compose from conda-forge.
       - name: Install micromamba
         run: |
           "$CONDA/bin/conda" create --quiet --yes --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba

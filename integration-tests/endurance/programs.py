@@ -19,7 +19,6 @@ PYTHON_PACKAGES = ["confluent_kafka==2.16.2", "kazoo==2.11.0"]
 COMMANDS = {"cc": "gcc", "ip": "iproute2", "javac": "default-jdk-headless", "mvn": "maven", "nsenter": "util-linux"}
 BRIEF_JVM = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
 MAVEN_ATTEMPTS = 3
-GO_VERSION = "go1.27.5"
 
 
 def isolate():
@@ -99,25 +98,11 @@ def build_java_clients():
     return java_command(f"{classes}:{class_path}", 128, "WARN", "JavaClients")
 
 
-def fetch_go() -> str:
-    """Returns a Go that is new enough. Debian 12 has Go 1.19, which does not fetch a toolchain by itself."""
-    version, cache, machine = subprocess.check_output(["go", "env", "GOVERSION", "GOMODCACHE", "GOARCH"], text=True).splitlines()
-    if version >= GO_VERSION.rpartition(".")[0]:
-        return "go"
-
-    # Toolchains are modules, without file modes.
-    module = f"golang.org/toolchain@v0.0.1-{GO_VERSION}.linux-{machine}"
-
-    def make_commands(folder):
-        return [["go", "mod", "download", module], ["cp", "-rT", f"{cache}/{module}", folder], ["chmod", "-R", "u+wx", folder]]
-
-    return str(build_once("toolchain", module, make_commands) / "bin/go")
-
-
 def build_go_clients() -> str:
     """The build is quicker without optimization."""
     source = HERE / "clients/go"
-    compiler = ["env", "-u", "GOROOT", "CGO_ENABLED=0", fetch_go(), "build", "-C", source, "-buildvcs=false", "-gcflags=github.com/...=-N -l", "-o"]
+    go = ["bash", "-c", 'root=$0 && . "$root/scripts/setup.sh" && need_go && CGO_ENABLED=0 go "$@"', ROOT]
+    compiler = [*go, "build", "-C", source, "-buildvcs=false", "-gcflags=github.com/...=-N -l", "-o"]
     inputs = "".join(path.read_text() for path in sorted(source.iterdir()))
     return str(build_once("go", inputs, lambda folder: [[*compiler, folder / "clients"]]) / "clients")
 

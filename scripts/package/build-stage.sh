@@ -23,9 +23,14 @@ unpack_image() { # archive folder
 # a new time exactly if its content has changed. The mode is set, because Windows and ZIP files lose the executable bits.
 rsync --recursive --checksum --delete --exclude=/target --perms --chmod=755 /context/ /cache/source/
 
-export CARGO_HOME=/cache/cargo
-PACKAGE_PROFILE=$profile /cache/source/scripts/package.sh image "$machine"
+# The cache keeps Rust too. Python lies in the target folder of the copy.
+export CARGO_HOME=/cache/cargo RUSTUP_HOME=/cache/rustup
+root=/cache/source
+# shellcheck source=scripts/setup.sh
+. "$root/scripts/setup.sh"
+need_python
+PACKAGE_PROFILE=$profile "$root/scripts/package.sh" image "$machine"
 
 for program in zk-server broker; do
-  unpack_image "/cache/source/target/packages/${program}_$machine.oci.tar" "/images/$program"
+  unpack_image "$root/target/packages/${program}_$machine.oci.tar" "/images/$program"
 done

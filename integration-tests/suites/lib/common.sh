@@ -15,8 +15,11 @@ work=$target/suites/$suite
 export TMPDIR=$work/tmp
 rm -rf "$TMPDIR"
 mkdir -p "$TMPDIR"
+# shellcheck source=scripts/setup.sh
+. "$root/scripts/setup.sh"
+need_python
 # The programs of our own build.
-[ -n "${TEST_BIN_DIR:-}" ] || (cd "$root" && cargo build --quiet --bins)
+[ -n "${TEST_BIN_DIR:-}" ] || (cd "$root" && need_rust && cargo build --quiet --bins)
 programs=${TEST_BIN_DIR:-$target/debug}
 export ZK_SERVER_CMD=${ZK_SERVER_CMD:-$programs/zk-server}
 

@@ -104,8 +104,8 @@ const NO_KEYS: &[&str] = &[
     "refilling.",
 ];
 
-/// Variables that scripts have from each other or from the system's files.
-const INNER: [&str; 3] = ["ZOOBINDIR", "VERSION_CODENAME", "STAGED"];
+/// Variables that scripts have from each other.
+const INNER: [&str; 2] = ["ZOOBINDIR", "STAGED"];
 
 fn root() -> PathBuf {
     harness::proc::repo_root().to_owned()

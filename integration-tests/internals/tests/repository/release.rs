@@ -8,7 +8,7 @@ use std::process::Command;
 
 use harness::proc::{Finished, repo_root, run};
 
-/// A repository with `release.sh`, in which stand-ins replace the build and the linter.
+/// A repository with `release.sh`, in which stand-ins replace the build, Python and the linter.
 struct Checkout(tempfile::TempDir);
 
 impl Checkout {
@@ -18,7 +18,7 @@ impl Checkout {
             checkout.write(script, &fs::read_to_string(repo_root().join(script)).unwrap());
         }
         checkout
-            .write("Cargo.toml", &format!("version = \"{version}\"\nrust-version = \"1.85\"\n"));
+            .write("Cargo.toml", &format!("version = \"{version}\"\nrust-version = \"1.100\"\n"));
         checkout.write(".gitignore", "/target\n");
 
         let files = "zookeeper-kafka_armhf.{deb,tar.gz} {zk-server,broker}_armhf.oci.tar";
@@ -26,8 +26,8 @@ impl Checkout {
             "scripts/package.sh",
             &format!("#!/bin/bash\ncd \"$PACKAGE_DIR\" && touch {files}"),
         );
-        checkout.write("scripts/package/notice.py", "");
-        checkout.write(".cargo/bin/rustc", "#!/bin/sh\necho rustc 1.85.0");
+        checkout.write(".cargo/bin/python3", "#!/bin/sh");
+        checkout.write(".cargo/bin/rustc", "#!/bin/sh\necho rustc 1.100.0");
         checkout.write(".cargo/bin/cargo-deny", "#!/bin/bash\n[[ \" $* \" != *\" $FAILING \"* ]]");
 
         checkout
@@ -75,6 +75,7 @@ impl Checkout {
     fn shell(&self, line: &str) -> Finished {
         let mut shell = Command::new("bash");
         shell.args(["-c", line]).current_dir(self.0.path()).env("HOME", self.0.path());
+        shell.env_remove("CARGO_HOME");
         run(shell, b"")
     }
 

@@ -20,18 +20,21 @@ const TOOLS: [&str; 16] = [
     "sed", "sort", "tail", "tr", "uname",
 ];
 
+/// A stand-in for a compiler that is new enough.
+const RUSTC: &str = "echo rustc 1.999.0";
+
 /// One machine at a time: a program that is started while another test writes a script has that file open for a
 /// moment, in which the script cannot be run ("Text file busy").
 static ONE: Mutex<()> = Mutex::new(());
 
 /// A user without rights on a machine with the tools and a checkout in which nothing was built.
-struct Machine {
+pub(crate) struct Machine {
     dir: tempfile::TempDir,
     _one: MutexGuard<'static, ()>,
 }
 
 impl Machine {
-    fn new(programs: &[(&str, &str)]) -> Self {
+    pub(crate) fn new(programs: &[(&str, &str)]) -> Self {
         let machine = Self {
             _one: ONE.lock().unwrap_or_else(PoisonError::into_inner),
             // The servers warn of data in /tmp.
@@ -52,7 +55,7 @@ impl Machine {
     }
 
     /// Gives it programs of this machine.
-    fn tools(&self, names: &[&str]) {
+    pub(crate) fn tools(&self, names: &[&str]) {
         let path = std::env::var_os("PATH").unwrap();
         for tool in names {
             let mut places = std::env::split_paths(&path).map(|place| place.join(tool));
@@ -62,19 +65,19 @@ impl Machine {
     }
 
     /// The path of a file, whose folder is there.
-    fn file(&self, name: &str) -> PathBuf {
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
         let path = self.dir.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         path
     }
 
-    fn program(&self, name: &str, text: &str) {
+    pub(crate) fn program(&self, name: &str, text: &str) {
         let path = self.file(name);
         fs::write(&path, format!("#!/bin/bash\n{text}\n")).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
     }
 
-    fn run(&self, script: &str, set: &[(&str, &str)]) -> Finished {
+    pub(crate) fn run(&self, script: &str, set: &[(&str, &str)]) -> Finished {
         run(self.command(script, set), b"")
     }
 
@@ -101,8 +104,7 @@ fn a_missing_compiler_is_named_with_the_command_that_installs_it() {
     let apt = ("apt-get", "exit 1");
     let finished = on_a_bare_machine("quickstart.sh", &[apt]);
     assert_eq!(finished.status.code(), Some(1), "{finished:?}");
-    let command =
-        "Install it with: su -l -c 'apt-get update && apt-get install -y gcc libc6-dev rustc";
+    let command = "Install it with: su -l -c 'apt-get update && apt-get install -y gcc libc6-dev'";
     assert!(finished.stderr.contains(command), "{finished:?}");
     let finished = on_a_bare_machine("quickstart.sh", &[apt, ("sudo", "exit 1")]);
     assert_eq!(finished.status.code(), Some(1), "{finished:?}");
@@ -111,52 +113,11 @@ fn a_missing_compiler_is_named_with_the_command_that_installs_it() {
     let finished = on_a_bare_machine("install.sh", &[]);
     assert_eq!(finished.status.code(), Some(1), "{finished:?}");
     assert!(finished.stderr.contains("There is no apt-get here"), "{finished:?}");
-    // A user with sudo and an old compiler gets a new one.
+    // A user with sudo gets the packages.
     let sudo = ("sudo", "[ \"$1\" = -n ] && exit; echo \"as root: $*\"; exit 7");
-    let old = [("cc", ""), ("cargo", ""), ("rustc", "echo rustc 1.63.0")];
-    let finished = on_a_bare_machine("quickstart.sh", &[&[apt, sudo][..], &old].concat());
+    let finished = on_a_bare_machine("quickstart.sh", &[apt, sudo]);
     assert_eq!(finished.status.code(), Some(1), "{finished:?}");
     assert!(finished.stdout.contains("as root: apt-get update"), "{finished:?}");
-}
-
-#[test]
-fn old_compiler_of_rustup_is_not_replaced_by_a_package() {
-    let old = [("cc", ""), ("cargo", ""), ("rustc", "echo rustc 1.75.0"), ("rustup", "")];
-    let finished = on_a_bare_machine("quickstart.sh", &old);
-    assert_eq!(finished.status.code(), Some(1), "{finished:?}");
-    assert!(finished.stderr.contains("try again: rustup update stable"), "{finished:?}");
-}
-
-/// Runs a function of the scripts as on Ubuntu 24.04, whose archive has rustup and Rust 1.75.
-fn on_ubuntu(function: &str, programs: &[(&str, &str)]) -> Finished {
-    let machine = Machine::new(programs);
-    machine.program("cc", "");
-    machine.program("apt-get", "echo apt-get $*");
-    machine.program("apt-cache", "echo '  Candidate: 1.75.0+dfsg0ubuntu1-0ubuntu7'");
-
-    let script = format!(
-        r#". "$root/scripts/setup.sh"; . "$root/scripts/package/toolchain.sh"
-        is_ubuntu() {{ true; }}; rust_package() {{ echo $1; }}
-        tools=$HOME/tools; name_machine arm64; {function}"#
-    );
-    machine.program("checkout/scripts/call", &script);
-    machine.run("call", &[("root", repo_root().to_str().unwrap())])
-}
-
-#[test]
-fn ubuntu_gets_its_rust_and_the_library_for_a_pi_from_rustup() {
-    const NEED_STD: &str = "need_std $target $machine";
-    for function in ["need_rust", NEED_STD] {
-        let finished = on_ubuntu(function, &[]);
-        let advice = "sudo apt-get install -y rustup && rustup default stable\n";
-        assert!(finished.stderr.ends_with(advice), "{finished:?}");
-        assert_eq!((finished.status.code(), &*finished.stdout), (Some(1), ""));
-    }
-
-    let rustup = "if [ $1 = which ]; then echo $HOME/bin/rustc; else echo rustup $*; fi";
-    let rust = [("rustup", rustup), ("rustc", "echo $HOME"), ("bin/rustc", "")];
-    let output = on_ubuntu(NEED_STD, &rust).success();
-    assert_eq!(output, "rustup target add aarch64-unknown-linux-gnu\n");
 }
 
 /// A foreign ZooKeeper would get the quickstart's broker and topic. The script refuses before the build.
@@ -165,7 +126,7 @@ fn a_port_that_is_taken_ends_the_quickstart() {
     let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let taken = listener.local_addr().unwrap().port().to_string();
     let built = ("cargo", "echo built >&2; exit 9");
-    let rust = [built, ("cc", ""), ("rustc", "echo rustc 1.96.0")];
+    let rust = [built, ("cc", ""), ("rustc", RUSTC)];
     let machine = Machine::new(&rust);
     let finished = machine.run("quickstart.sh", &[("QUICKSTART_ZK_PORT", &taken)]);
     assert_eq!(finished.status.code(), Some(1), "{finished:?}");
@@ -198,7 +159,7 @@ fn the_quickstart_shows_a_topic_and_leaves_both_services_running() {
     let programs = PROGRAMS.map(|name| binary(name).display().to_string());
     let build =
         format!("echo cargo $*; mkdir -p target/debug; cp {} target/debug", programs.join(" "));
-    let rust = [("cargo", &*build), ("cc", ""), ("rustc", "echo rustc 1.96.0")];
+    let rust = [("cargo", &*build), ("cc", ""), ("rustc", RUSTC)];
     let machine = Machine::new(&rust);
     machine.tools(&["cp", "date", "nohup", "rm", "seq", "sleep"]);
     for script in fs::read_dir(repo_root().join("scripts")).unwrap().flatten() {
@@ -247,7 +208,7 @@ fn the_quickstart_shows_a_topic_and_leaves_both_services_running() {
 /// After a `git pull` the programs are those of yesterday's sources.
 #[test]
 fn programs_older_than_their_sources_are_built_before_they_are_installed() {
-    let machine = Machine::new(&[]);
+    let machine = Machine::new(&[("cc", ""), ("rustc", RUSTC)]);
     let now = SystemTime::now();
     for name in ["zk-server", "broker"] {
         let program = format!("checkout/target/release/{name}");
@@ -283,7 +244,8 @@ fn programs_older_than_their_sources_are_built_before_they_are_installed() {
     assert!(finished.stderr.contains(older), "{finished:?}");
     assert!(!finished.stderr.contains(next), "{finished:?}");
 
-    machine.program("cargo", "echo cargo $*");
+    // The scripts may have installed Rust, and the user's PATH does not have that folder.
+    machine.program(".cargo/bin/cargo", "echo cargo $*");
     let finished = machine.run("install.sh", &[]);
     assert!(finished.stdout.starts_with("cargo build --release"), "{finished:?}");
     assert!(finished.stderr.starts_with(next), "{finished:?}");
@@ -291,7 +253,7 @@ fn programs_older_than_their_sources_are_built_before_they_are_installed() {
 
 /// A machine with Rust, four cores and 16 GB. Its `cat` reads these files in the place of the kernel's.
 fn machine_with_kernel_files(cargo: &str, files: &[(&str, &str)]) -> Machine {
-    let machine = Machine::new(&[("cc", ""), ("rustc", "echo rustc 1.99.0"), ("cargo", cargo)]);
+    let machine = Machine::new(&[("cc", ""), ("rustc", RUSTC), ("cargo", cargo)]);
     for (name, text) in [("nproc", "echo 4"), ("cat", r#"sed '' "$HOME/$1""#)] {
         // The name is a link to the real program.
         fs::remove_file(machine.file(name)).unwrap();
@@ -339,7 +301,7 @@ fn killed_compiler_gets_one_sentence() {
 
 #[test]
 fn tools_are_built_where_the_scripts_look_first() {
-    let machine = Machine::new(&[("cc", ""), ("cargo", "echo $*"), ("rustc", "echo rustc 1.99.0")]);
+    let machine = Machine::new(&[("cc", ""), ("cargo", "echo $*"), ("rustc", RUSTC)]);
     let scripts = repo_root().join("scripts");
     fs::copy(scripts.join("package.sh"), machine.file("checkout/scripts/package.sh")).unwrap();
     symlink(scripts.join("package"), machine.file("checkout/scripts/package")).unwrap();

@@ -10,6 +10,7 @@ mod healthy;
 mod packages;
 mod quickstart_cluster;
 mod released;
+mod toolchains;
 mod tutorials;
 mod tutorials_streaming;
 mod wheel;

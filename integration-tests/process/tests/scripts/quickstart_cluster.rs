@@ -10,7 +10,7 @@ const CHECKOUT: &str = r#"
 cp -r "$repository/scripts" "$repository/Cargo.toml" .
 mkdir -p target/debug .cargo/bin
 for name in zk-server zk-cli broker kafka-tools; do ln "$programs/$name" target/debug || cp "$programs/$name" target/debug; done
-for name in cargo rustc; do printf '#!/bin/sh\necho rustc 1.96.0\n' > .cargo/bin/$name; done
+for name in cargo rustc; do printf '#!/bin/sh\necho rustc 1.999.0\n' > .cargo/bin/$name; done
 chmod +x .cargo/bin/*
 "#;
 
@@ -24,7 +24,7 @@ fn each_server_of_the_cluster_stops_and_returns() {
     let machine = Machine::boot(&net, 1, "laptop", &[], &dir.path().join("log"));
     let shell = |line: &str| {
         let mut command = machine.shell(&format!("set -e; cd \"$HOME\"; {line}"));
-        command.env("HOME", dir.path()).env("repository", repo_root());
+        command.env("HOME", dir.path()).env_remove("CARGO_HOME").env("repository", repo_root());
         command.env("programs", binary("broker").parent().unwrap());
         run(command, b"")
     };

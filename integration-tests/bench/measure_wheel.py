@@ -5,8 +5,6 @@ record with `acks=all`. The time counts from before the format of the folders un
 Unlike `--temporary`, these nodes sync their files.
 """
 
-from __future__ import annotations
-
 import argparse
 import statistics
 import subprocess

@@ -4,8 +4,6 @@
 An instruction that this script cannot read as Docker does is an error, so both ways to build an image agree.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,14 +1,13 @@
 #!/usr/bin/env python3
 """Packs an installation of install.sh and the package zookeeper_kafka into a wheel, and prints the wheel's path."""
 
-from __future__ import annotations
-
 import argparse
 import base64
 import hashlib
 import re
 import stat
 import sys
+import tomllib
 import zipfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -16,7 +15,8 @@ from typing import NamedTuple
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-PACKAGE = "zookeeper_kafka"
+PROJECT = tomllib.loads((HERE / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+PACKAGE = PROJECT["name"].replace("-", "_")
 
 # A wheel has no links, and the broker looks for zk-server next to itself. So both services share Kafka's folder.
 FOLDERS = {
@@ -31,25 +31,6 @@ FOLDERS = {
 OMITTED_PROGRAM = "deploy-planner"
 SOURCED_SCRIPTS = {"kafka-env.sh", "zkEnv.sh"}
 STAGES = {"dev": ".dev", "alpha": "a", "beta": "b", "pre": "rc", "rc": "rc"}
-
-METADATA = """\
-Metadata-Version: 2.4
-Name: zookeeper-kafka
-Version: {version}
-Summary: ZooKeeper and Kafka without a JVM, with fixtures for pytest
-License-Expression: Apache-2.0
-License-File: LICENSE
-License-File: NOTICE
-Classifier: Framework :: Pytest
-Classifier: Operating System :: POSIX :: Linux
-Classifier: Typing :: Typed
-Requires-Python: >=3.9
-Description-Content-Type: text/markdown
-
-This package has two servers that replace Apache ZooKeeper and Apache Kafka, and their command line tools.
-Tests start them with the fixtures `kafka_broker`, `kafka_cluster` and `zookeeper_server`.
-`help(zookeeper_kafka)` describes the classes.
-"""
 
 WHEEL = """\
 Wheel-Version: 1.0
@@ -82,12 +63,31 @@ def to_python_version(version: str) -> str:
 def read_version() -> str:
     manifest = ROOT / "Cargo.toml"
     if not manifest.exists():
-        sys.exit("The package needs the whole repository: use its git URL, or pip 21.3 or later in a clone.")
+        sys.exit("The package needs the whole repository: use its git URL, or a clone.")
 
     found = re.search(r'^version = "(.+)"$', manifest.read_text(encoding="utf-8"), re.MULTILINE)
     if found is None:
         sys.exit(f"{manifest} names no version.")
     return to_python_version(found[1])
+
+
+def format_metadata() -> str:
+    """Returns the table `project` of pyproject.toml as a wheel's file METADATA."""
+    fields = [
+        ("Metadata-Version", "2.4"),
+        ("Name", PROJECT["name"]),
+        ("Version", read_version()),
+        ("Summary", PROJECT["description"]),
+        ("License-Expression", PROJECT["license"]),
+        ("License-File", "LICENSE"),
+        ("License-File", "NOTICE"),
+        *(("Classifier", classifier) for classifier in PROJECT["classifiers"]),
+        ("Requires-Python", PROJECT["requires-python"]),
+        *(("Requires-Dist", requirement) for requirement in PROJECT["dependencies"]),
+        ("Description-Content-Type", PROJECT["readme"]["content-type"]),
+    ]
+    header = "".join(f"{name}: {value}\n" for name, value in fields)
+    return f"{header}\n{PROJECT['readme']['text']}"
 
 
 def read_modules() -> Iterator[Entry]:
@@ -114,8 +114,13 @@ def read_installation(prefix: Path) -> Iterator[Entry]:
 def format_entry_points(prefix: Path) -> str:
     scripts = [*prefix.glob("kafka/bin/*"), *prefix.glob("zookeeper/bin/*")]
     names = {script.name for script in scripts} - SOURCED_SCRIPTS
-    commands = "".join(f"{name} = {PACKAGE}._installation:run_script\n" for name in sorted(names))
-    return f"[console_scripts]\n{commands}\n[pytest11]\n{PACKAGE} = {PACKAGE}.pytest_plugin\n"
+    commands = dict.fromkeys(sorted(names), f"{PACKAGE}._installation:run_script")
+
+    text = ""
+    for group, entries in {"console_scripts": commands, **PROJECT["entry-points"]}.items():
+        text += f"[{group}]\n"
+        text += "".join(f"{name} = {target}\n" for name, target in entries.items())
+    return text
 
 
 def add_entry(archive: zipfile.ZipFile, entry: Entry) -> None:
@@ -150,7 +155,7 @@ def pack(prefix: Path, notice: Path, platform: str, out: Path) -> Path:
         *read_installation(prefix),
         Entry(f"{info}/licenses/LICENSE", (ROOT / "LICENSE").read_bytes()),
         Entry(f"{info}/licenses/NOTICE", notice.read_bytes()),
-        Entry(f"{info}/METADATA", METADATA.format(version=version).encode()),
+        Entry(f"{info}/METADATA", format_metadata().encode()),
         Entry(f"{info}/WHEEL", WHEEL.format(tag=tag).encode()),
         Entry(f"{info}/entry_points.txt", format_entry_points(prefix).encode()),
     ]

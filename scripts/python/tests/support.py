@@ -1,7 +1,5 @@
 """Helpers for the tests, which run on an installed wheel and use its own tools as clients."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Each failure names its cause, or shows the servers' logs."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The servers live as long as the process that has started them, and no longer."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """A test can end the session of a real client."""
 
-from __future__ import annotations
-
 import pytest
 from kazoo.client import KazooClient
 from support import TIMEOUT_S, wait_until

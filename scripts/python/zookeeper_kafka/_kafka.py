@@ -1,11 +1,8 @@
 """One node or three, each of which is a broker and a voter of the quorum."""
 
-from __future__ import annotations
-
 import base64
 import os
 from collections.abc import Callable, Mapping
-from typing import TypeVar
 
 from . import _protocol, _scram
 from ._installation import PROGRAMS
@@ -18,8 +15,6 @@ from ._settings import Settings, refuse_keys, write_properties
 _CONFIG_FILE = "server.properties"
 _PROTOCOL_MAP = "listener.security.protocol.map"
 _METADATA_TIMEOUT_S = 2
-
-_Result = TypeVar("_Result")
 
 
 def _make_defaults(size: int) -> Settings:
@@ -180,8 +175,8 @@ class _Nodes(SandboxOwner):
 
         self._sandbox.wait_for("the start of the brokers", have_joined)
 
-    def _wait_for_views(self, subject: str, find: Callable[[list[Metadata]], _Result | None]) -> _Result:
-        def attempt() -> _Result | None:
+    def _wait_for_views[Result](self, subject: str, find: Callable[[list[Metadata]], Result | None]) -> Result:
+        def attempt() -> Result | None:
             if not self._has_majority():
                 raise self._sandbox.make_error(f"The wait for {subject} needs a majority: start or resume a member.")
             views = self._fetch_views()

@@ -5,8 +5,6 @@ notice our end, and the kernel's signal for a parent's death would arrive when t
 another session, waits for the end of a pipe that only this process holds.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import signal

@@ -4,8 +4,6 @@ A client library or a tool chooses the broker that it asks, and may wait for a p
 view of each running broker.
 """
 
-from __future__ import annotations
-
 import io
 import socket
 import struct

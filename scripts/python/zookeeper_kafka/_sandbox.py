@@ -1,7 +1,5 @@
 """The folder, the ports and the processes of some servers, and their common lifetime."""
 
-from __future__ import annotations
-
 import os
 import socket
 import sys
@@ -10,7 +8,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TypeVar
+from typing import Self
 
 from ._processes import LOG_FILE, POLL_INTERVAL_S, Guard, ProcessGroup
 
@@ -18,9 +16,6 @@ HOST = "127.0.0.1"
 # The voters wait 40 s for a leader that was paused during its election.
 DEFAULT_TIMEOUT_S = 120.0
 _SHOWN_LOG_LINES = 40
-
-_Result = TypeVar("_Result")
-_Owner = TypeVar("_Owner", bound="SandboxOwner")
 
 open_sandboxes: list[Sandbox] = []
 
@@ -66,7 +61,7 @@ class Sandbox:
         self._groups.append(group)
         return group
 
-    def wait_for(self, subject: str, find: Callable[[], _Result | None]) -> _Result:
+    def wait_for[Result](self, subject: str, find: Callable[[], Result | None]) -> Result:
         """Returns the first result of `find` that is true."""
         self.check_open()
         deadline = time.monotonic() + self.timeout
@@ -124,7 +119,7 @@ class SandboxOwner:
         """Ends the servers, and removes their data and logs."""
         self._sandbox.close()
 
-    def __enter__(self: _Owner) -> _Owner:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:

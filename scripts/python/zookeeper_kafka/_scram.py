@@ -1,7 +1,5 @@
 """Users that can log in with SCRAM from the first start."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """The operations that all servers have."""
 
-from __future__ import annotations
-
 import re
 import warnings
 from abc import ABC, abstractmethod

@@ -1,13 +1,10 @@
 """Writes settings in the format of Java's properties."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import Union
 
-Settings = Mapping[str, Union[str, int, float, bool, Path]]
+Settings = Mapping[str, str | int | float | bool | Path]
 """Keys of `server.properties`, of `zoo.cfg` or of a topic, with their values."""
 
 

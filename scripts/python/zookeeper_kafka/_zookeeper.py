@@ -1,7 +1,5 @@
 """A ZooKeeper server without an ensemble."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from contextlib import suppress

@@ -1,4 +1,4 @@
-//! The Python package of `scripts/python`, which pip installs into an empty environment outside the checkout.
+//! The Python package of `scripts/python`, which pip or uv installs into an empty environment outside the checkout.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::ffi::OsStr;
@@ -15,6 +15,24 @@ use crate::packages::run_slow;
 const PAGE: &str = "docs/reference/testing.md";
 const TOOLS: [&str; 5] =
     ["gevent==26.9.0", "kazoo==2.11.0", CONFLUENT_KAFKA, "pytest==9.2.0", "pytest-xdist==3.9.0"];
+const UV: &str = "uv==0.14.1";
+
+/// The parts of a clone that the build of a wheel reads.
+const SOURCES: [&str; 13] = [
+    "Cargo.lock",
+    "Cargo.toml",
+    "LICENSE",
+    "broker",
+    "conf",
+    "integration-tests/bench",
+    "integration-tests/harness",
+    "integration-tests/internals",
+    "integration-tests/process",
+    "integration-tests/sim",
+    "proto",
+    "scripts",
+    "zk-server",
+];
 
 /// A virtual environment without packages.
 struct Environment {
@@ -118,6 +136,38 @@ fn pip_builds_a_wheel_for_this_machine_or_asks_for_rust() {
     let mut version = environment.command("zkServer.sh");
     version.arg("version");
     assert!(run(version, b"").success().starts_with("Apache ZooKeeper"));
+}
+
+/// uv makes a folder inside a project a member of its workspace, and installs it as editable.
+#[test]
+fn uv_adds_a_clone_inside_the_project_and_starts_a_broker() {
+    let python = match python("uv", &[UV]) {
+        Ok(python) => python,
+        Err(why) => return skipped(&why),
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let project = "[project]\nname = \"app\"\nversion = \"1\"\nrequires-python = \">=3.15\"\n";
+    fs::write(dir.path().join("pyproject.toml"), project).unwrap();
+
+    let clone = dir.path().join("vendor");
+    fs::create_dir(&clone).unwrap();
+    let mut copy = Command::new("cp");
+    copy.current_dir(repo_root()).args(["-r", "--parents"]).args(SOURCES).arg(&clone);
+    run(copy, b"").success();
+
+    let run_uv = |arguments: &[&str]| {
+        let mut uv = Command::new(python.with_file_name("uv"));
+        uv.current_dir(&dir).args(["--offline", "--cache-dir=cache"]).args(arguments);
+        uv.env("UV_PYTHON", &python).env("PACKAGE_BINARIES", binary("zk-server").parent().unwrap());
+        run_slow(uv)
+    };
+    run_uv(&["add", "--dev", "./vendor/scripts/python"]);
+    let lock = fs::read_to_string(dir.path().join("uv.lock")).unwrap();
+    assert!(lock.contains("editable = \"vendor/scripts/python\""), "{lock}");
+
+    let start =
+        "from zookeeper_kafka import Broker\nwith Broker() as broker: print(broker.address)";
+    assert!(run_uv(&["run", "python", "-c", start]).starts_with("127.0.0.1:"));
 }
 
 #[test]

@@ -129,7 +129,7 @@ fn old_python_fetches_uv_and_uv_fetches_python_once() {
         [ $1 = -m ] || exit 1
         [ $3 = install ] || exit 0
         echo pip install "${*: -1}" >> ~/calls
-        cp -rT ~/server/uv "${*: -2:1}""#;
+        mkdir -p "${*: -2:1}" && cp -rT ~/server/uv "${*: -2:1}""#;
     let uv = r#"
         [ $1 != --version ] || { echo uv 9.0.0; exit; }
         echo uv $1 $2 $3 $6 >> ~/calls

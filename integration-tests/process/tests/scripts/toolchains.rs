@@ -99,7 +99,8 @@ fn package_of_rustup_is_installed_only_where_it_replaces_no_compiler() {
     let sudo = ("sudo", "[ $1 = -n ] || exec \"$@\"");
     let apt = "[ $1 != install ] || { echo apt-get $* >> ~/calls; cp ~/server/rustup ~; }; [ $1 != download ]";
     let installer = "echo 'echo installer $* >> ~/calls; mkdir -p ~/.cargo/bin; cp ~/server/rustup ~/.cargo/bin'";
-    let debian = [sudo, ("apt-cache", "echo Package: rustup"), ("apt-get", apt), ("curl", installer)];
+    let debian =
+        [sudo, ("apt-cache", "echo Package: rustup"), ("apt-get", apt), ("curl", installer)];
 
     let package = "apt-get install -y -q --no-remove --no-install-recommends rustup\n";
     let for_user = "installer -y --quiet --no-modify-path --default-toolchain none\n";

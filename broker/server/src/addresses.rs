@@ -16,6 +16,7 @@ use broker_common::ids::BrokerId;
 use broker_common::zk::json::{BrokerInfo, LeaseMark, LeaseTerms};
 use broker_common::zk::{access, paths};
 use broker_net::Net;
+use proto::host_port::strip_brackets;
 use proto::kafka::messages::metadata::MetadataRequest;
 use proto::zk::client::ConnectString;
 use proto_client::kafka_client::Security;
@@ -67,7 +68,7 @@ fn advertised_key(config: &KafkaConfig) -> (&'static str, String) {
 }
 
 fn is_loopback(host: &str) -> bool {
-    let host = host.trim_matches(['[', ']']);
+    let host = strip_brackets(host);
     let ip = host.parse::<IpAddr>();
     host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.is_loopback())
 }

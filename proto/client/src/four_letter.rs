@@ -103,7 +103,7 @@ pub(crate) async fn connect(
     tls: Option<&Connector>,
     step: Duration,
 ) -> Result<Stream, Error> {
-    let addresses = within(step, resolver::look_up(host.trim_matches(['[', ']']), port)).await;
+    let addresses = within(step, resolver::look_up(host, port)).await;
     let mut last = io::Error::new(ErrorKind::NotFound, "the name has no address");
     for address in addresses.map_err(Error::Connect)? {
         match (within(step, TcpStream::connect(address)).await, tls) {

@@ -7,6 +7,7 @@
 pub mod buf;
 pub mod checksum;
 pub mod escape;
+pub mod host_port;
 pub mod java;
 pub mod jute;
 pub mod kafka;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::net::IpAddr;
 
+use proto::host_port::{join_host_port, strip_brackets};
 use proto::java::text::trim;
 use proto::kafka::listener::{split_listener, split_listeners};
 
@@ -83,11 +84,7 @@ pub struct EndPoint {
 
 impl fmt::Display for EndPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.host.contains(':') {
-            write!(f, "{}://[{}]:{}", self.name, self.host, self.port)
-        } else {
-            write!(f, "{}://{}:{}", self.name, self.host, self.port)
-        }
+        write!(f, "{}://{}", self.name, join_host_port(&self.host, self.port))
     }
 }
 
@@ -109,7 +106,7 @@ pub fn parse_end_point(text: &str, map: &ProtocolMap) -> Result<EndPoint, String
         )
     };
     let (name, host, port) = split_listener(text).ok_or_else(malformed)?;
-    let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
+    let host = strip_brackets(host);
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-%._:".contains(&b);
     if name.is_empty() || !host.bytes().all(allowed) {
         return Err(malformed());

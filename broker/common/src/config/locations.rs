@@ -1,5 +1,6 @@
 //! Where the data lies and where ZooKeeper is: `log.dirs` and `zookeeper.connect`, taken apart. Looks at neither.
 
+use proto::host_port::HostPort;
 use proto::java::text::trim;
 use proto::kafka::broker_file::BrokerFile;
 
@@ -51,9 +52,11 @@ pub(super) fn zookeeper_connect(settings: &Settings) -> Result<String, ConfigErr
             let problem = format!("{server} is not host:port (commas separate the servers)");
             return Err(settings.invalid_value_error(KEY, problem));
         }
-        let port =
-            server.rsplit_once(':').filter(|(host, _)| !host.ends_with(':')).map(|(_, port)| port);
-        if port.is_some_and(|port| !port.ends_with(']') && port.parse::<u16>().is_err()) {
+
+        // The last group of an IPv6 address such as `fe80::a` is not a port.
+        let address = HostPort::parse(server);
+        let has_port = address.port.is_some() && !address.host.ends_with(':');
+        if has_port && address.port_number().is_none() {
             return Err(settings.invalid_value_error(KEY, format!("{server} is not host:port")));
         }
     }
@@ -84,6 +87,7 @@ mod tests {
         assert_eq!(with("a"), Ok("a".into()));
         assert_eq!(with(":2181"), Ok(":2181".into()));
         assert_eq!(with("[::1]:2181"), Ok("[::1]:2181".into()));
+        assert_eq!(with("[::1],fe80::a"), Ok("[::1],fe80::a".into()));
         assert!(with("").is_err());
         assert!(with("a:x").is_err());
         for bad in ["a:1;b:2", "a:1 b:2", "http://a:1"] {

@@ -4,6 +4,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use proto::host_port::{HostPort, connectable_host, join_host_port};
 use proto::java::text::trim;
 
 use super::listeners::{self, EndPoint, SecurityProtocol};
@@ -30,30 +31,25 @@ impl Address {
     fn parse(text: &str) -> Option<Self> {
         // Java also accepts a listener's name before the address.
         let text = text.split_once("://").map_or(text, |(_, address)| address);
-        let (host, port) = text.rsplit_once(':')?;
-        let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+        let address = HostPort::parse(text);
+        let host = address.bare_host();
 
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-%._:".contains(&byte);
         if !host.bytes().all(is_allowed) {
             return None;
         }
-        Some(Self::new(host, port.parse().ok()?))
+        Some(Self::new(host, address.port_number()?))
     }
 
     /// A host that stands for all interfaces is reached on this machine.
     fn new(host: &str, port: u16) -> Self {
-        let host = if ["", "0.0.0.0", "::"].contains(&host) { "localhost" } else { host };
-        Self { host: host.to_owned(), port }
+        Self { host: connectable_host(host).to_owned(), port }
     }
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.host.contains(':') {
-            write!(f, "[{}]:{}", self.host, self.port)
-        } else {
-            write!(f, "{}:{}", self.host, self.port)
-        }
+        f.write_str(&join_host_port(&self.host, self.port))
     }
 }
 

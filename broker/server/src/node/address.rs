@@ -9,6 +9,7 @@ use broker_common::node::storage::FormattedNode;
 use broker_common::node::voter_config;
 use broker_common::zk::controllers::{ANSWER_TIMEOUT, read_voters};
 use broker_common::zk::protection::client_config;
+use proto::host_port::is_wildcard;
 use proto_client::zk_client::ZkClient;
 use proto_runtime::net::{listen, port_holder, resolver};
 use tokio::time::timeout;
@@ -59,7 +60,7 @@ pub(super) async fn describe_loopback(formatted: &FormattedNode) -> Option<Strin
     let FormattedNode { config, node, .. } = formatted;
     let listener = node.controller.as_ref()?;
     let host = &listener.host;
-    if listen::is_every_interface(host) {
+    if is_wildcard(host) {
         return None;
     }
     let own = look_up(host).await.filter(IpAddr::is_loopback)?;

@@ -10,6 +10,7 @@ use broker_common::config::roles::idle_key_notes;
 use broker_common::node::storage::FormattedNode;
 use broker_common::node::voter_config;
 use broker_service::service::Broker;
+use proto::host_port::join_host_port;
 use proto_runtime::logging::STARTUP;
 use proto_runtime::process::thread_dump::ThreadDump;
 use tracing::{info, warn};
@@ -115,8 +116,7 @@ fn print_address(broker: &Broker) {
     let point = first.and_then(|first| image.nodes.get(&broker.id)?.end_point(&first.name));
     let Some(point) = point else { return };
 
-    let host =
-        if point.host.contains(':') { format!("[{}]", point.host) } else { point.host.to_string() };
+    let address = join_host_port(&point.host, point.port);
     // The reader may have ended.
-    let _ = writeln!(std::io::stdout(), "{host}:{}", point.port);
+    let _ = writeln!(std::io::stdout(), "{address}");
 }

@@ -1,5 +1,6 @@
 //! The listeners of a configuration, as far as the entry point needs them. The broker judges their syntax.
 
+use proto::host_port::{connectable_host, strip_brackets};
 use proto::kafka::listener::{protocol_of, split_listener, split_listeners};
 use proto_status::check::Report;
 
@@ -26,10 +27,7 @@ impl Listener {
 
     /// Returns the host at which a process of this container reaches the listener.
     pub(super) fn local_host(&self) -> &str {
-        match self.host.as_str() {
-            "" | "0.0.0.0" | "::" => "localhost",
-            host => host,
-        }
+        connectable_host(&self.host)
     }
 }
 
@@ -50,7 +48,7 @@ fn parse<'a>(list: &str, value: &impl Fn(&str) -> Option<&'a str>) -> Vec<Listen
         Some(Listener {
             name: name.to_ascii_uppercase(),
             protocol: protocol_of(name, protocol_map).to_ascii_uppercase(),
-            host: host.trim_matches(['[', ']']).to_owned(),
+            host: strip_brackets(host).to_owned(),
             port: port.parse().ok()?,
             is_controller: controllers.contains(&name.to_ascii_uppercase()),
         })

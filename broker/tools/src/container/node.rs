@@ -1,5 +1,6 @@
 //! The keys of a node with `process.roles` that the other images fill in, and the arguments of its format.
 
+use proto::host_port::HostPort;
 use proto_container::{Host, Result, Variables, refuse};
 
 use super::aliases::Family;
@@ -173,9 +174,10 @@ fn add_controller_listener(config: &mut Config) {
 
     let prefix = format!("{}@", config.get("node.id").unwrap_or_default());
     let mut voters = config.get(VOTERS).unwrap_or_default().split(',');
-    let own = voters.find_map(|voter| voter.trim().strip_prefix(&prefix)?.rsplit_once(':'));
-    let address = match own {
-        Some((_, port)) => format!(":{port}"),
+    let own_port =
+        voters.find_map(|voter| HostPort::parse(voter.trim().strip_prefix(&prefix)?).port);
+    let address = match own_port {
+        Some(port) => format!(":{port}"),
         // No other node knows this voter, so no other machine needs its port.
         None => {
             let is_free = |port: &u16| known.iter().all(|one| one.port != *port);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use broker_common::extensions::Extension;
 use broker_common::probe::probe_broker;
 use kafka_record_tools::shared::options::AdminClient;
+use proto::host_port::{HostPort, connectable_host};
 use proto::kafka::listener::{address_of, protocol_of, split_listener};
 use proto::kafka::messages::describe_configs::DescribeConfigsResult;
 use proto::kafka::messages::describe_log_dirs::DescribeLogDirsResult;
@@ -22,7 +23,6 @@ use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::disk_space::Shortage;
 use proto_status::doctor::facts::{
     ConfigFile, DAY_MS, HOUR_MS, Kafka, LogDir, Partition, Topic, TopicSettings, Unanswered,
-    connectable_host,
 };
 use proto_status::doctor::zookeeper::is_open;
 use proto_status::findings::certificates::clients_from_tags;
@@ -64,8 +64,8 @@ pub(super) fn bootstrap_address(file: &ConfigFile) -> Option<String> {
     let all = file.broker_listeners("listeners");
     let plain = all.iter().find(|listener| is_plain(file, listener));
     let listener = plain.or(all.first()).copied().unwrap_or("PLAINTEXT://:9092");
-    let (host, port) = address_of(listener).rsplit_once(':')?;
-    Some(format!("{}:{}", connectable_host(host), port.trim()))
+    let HostPort { host, port } = HostPort::parse(address_of(listener));
+    Some(format!("{}:{}", connectable_host(host), port?.trim()))
 }
 
 /// Whether any of these addresses, separated by commas, takes a connection.

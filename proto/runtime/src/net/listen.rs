@@ -9,6 +9,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket}
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use proto::host_port::is_wildcard;
 use proto::java::text::is_word;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
@@ -52,11 +53,6 @@ impl Default for Options {
     }
 }
 
-/// Whether a configured host stands for every interface.
-pub fn is_every_interface(host: &str) -> bool {
-    host.is_empty() || host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
-}
-
 /// Every interface, by the addresses to try one after the other: a machine without IPv6 has the second.
 fn every_interface(port: u16) -> Vec<SocketAddr> {
     let ipv4 = (Ipv4Addr::UNSPECIFIED, port).into();
@@ -69,7 +65,7 @@ fn every_interface(port: u16) -> Vec<SocketAddr> {
 
 /// The addresses to try for a configured host. Waits for the name service.
 pub fn addresses(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    if is_every_interface(host) {
+    if is_wildcard(host) {
         Ok(every_interface(port))
     } else {
         (host, port).to_socket_addrs().map(ipv4_first)
@@ -91,11 +87,7 @@ fn bind_first(addresses: &[SocketAddr], options: &Options) -> io::Result<TcpList
 }
 
 async fn look_up(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    if is_every_interface(host) {
-        Ok(every_interface(port))
-    } else {
-        resolver::look_up(host, port).await
-    }
+    if is_wildcard(host) { Ok(every_interface(port)) } else { resolver::look_up(host, port).await }
 }
 
 /// Whether an address belongs to a local network that this machine has not joined yet. Any other address that the machine does
@@ -396,6 +388,6 @@ mod tests {
     async fn a_name_is_the_first_of_its_addresses() {
         let listener = bind_host("localhost", 0).await.unwrap();
         assert_eq!(listener.local_addr().unwrap().ip(), Ipv4Addr::LOCALHOST);
-        assert!(!is_every_interface("localhost") && !is_every_interface("127.0.0.1"));
+        assert!(!is_wildcard("localhost") && !is_wildcard("127.0.0.1"));
     }
 }

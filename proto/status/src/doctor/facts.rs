@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use proto::escape::name_or;
+use proto::host_port::HostPort;
 use proto::kafka::listener::address_of;
 use proto_client::kafka_client::CallError;
 use proto_runtime::net::port_holder::Holder;
@@ -516,15 +517,5 @@ pub fn is_local(host: &str) -> bool {
 
 /// Returns the host of `host:port`, or of a listener.
 pub fn host_of(address: &str) -> &str {
-    let address = address_of(address);
-    address.rsplit_once(':').map_or(address, |(host, _)| host)
-}
-
-/// A name by which this machine reaches a server that listens on `host`.
-pub fn connectable_host(host: &str) -> &str {
-    if host.is_empty() || proto_runtime::net::listen::is_every_interface(host) {
-        "localhost"
-    } else {
-        host
-    }
+    HostPort::parse(address_of(address)).host
 }

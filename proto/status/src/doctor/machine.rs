@@ -10,7 +10,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use proto_runtime::net::listen::is_every_interface;
+use proto::host_port::{HostPort, is_wildcard, strip_brackets};
 use proto_runtime::net::port_holder::{self, Holder};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::runner::{Runner, Service};
@@ -370,7 +370,7 @@ fn taken_ports(file: &ConfigFile) -> Vec<TakenPort> {
         }
         Kind::Broker => {
             let listeners = file.value("listeners").unwrap_or("PLAINTEXT://:9092");
-            let port = |listener: &str| listener.rsplit_once(':')?.1.trim().parse().ok();
+            let port = |listener: &str| HostPort::parse(listener.trim()).port?.trim().parse().ok();
             ports.extend(listeners.split(',').map(|one| ("listeners", port(one))));
         }
         Kind::MyId => {}
@@ -438,12 +438,11 @@ fn add_hosts(machine: &mut Machine, file: &ConfigFile) {
     let connect = file.connect_string().unwrap_or_default();
     let connect = connect.split('/').next().unwrap_or_default();
     let addresses = connect.split(',').map(str::trim).filter(|one| !one.is_empty());
-    hosts
-        .extend(addresses.map(|one| one.rsplit_once(':').map_or(one, |(host, _)| host).to_owned()));
+    hosts.extend(addresses.map(|one| HostPort::parse(one).host.to_owned()));
 
     for host in hosts {
-        let name = host.trim_start_matches('[').trim_end_matches(']');
-        if name.is_empty() || is_every_interface(name) || is_local(&host) {
+        let name = strip_brackets(&host);
+        if is_wildcard(name) || is_local(&host) {
             continue;
         }
 

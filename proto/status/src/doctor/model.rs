@@ -1,5 +1,7 @@
 //! Fills the model of the cluster with the doctor's facts.
 
+use proto::host_port::HostPort;
+
 use super::facts::{Facts, Kind, Member, grant_session_ms, host_of};
 use crate::cluster::wait::compute_failover_ms;
 use crate::cluster::{Broker, BrokerState, Cluster, LogDir, Partition, Server, State, Topic};
@@ -13,7 +15,7 @@ impl Facts {
         let kafka = self.kafka()?;
         let mut cluster = Cluster::default();
         for (id, address) in &kafka.brokers {
-            let port = address.rsplit(':').next().and_then(|port| port.parse().ok());
+            let port = HostPort::parse(address).port.and_then(|port| port.parse().ok());
             let dirs = kafka.log_dirs.iter().filter(|dir| dir.broker == *id);
             let dirs = dirs.map(|dir| LogDir {
                 path: dir.path.clone(),

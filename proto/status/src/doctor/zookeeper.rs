@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use proto::host_port::{connectable_host, is_wildcard, join_host_port};
 use proto::java::properties::Properties;
 use proto::quorum::QuorumServer;
 use proto::zk::ErrorCode;
@@ -12,7 +13,6 @@ use proto::zk::client::{ConnectString, Error};
 use proto_client::four_letter::Srvr;
 use proto_client::zk_client::{ClientConfig, LoginProperties, OwnedAcl, ZkClient};
 use proto_runtime::join_bounded::join_bounded;
-use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::java_options::kafka_options;
 use proto_security::tls::{Connector, Settings, is_certificate_error};
@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use super::KafkaSupport;
 use super::certificates::zookeeper_stores;
-use super::facts::{ConfigFile, Ensemble, Member, Tree, Znode, connectable_host, is_local};
+use super::facts::{ConfigFile, Ensemble, Member, Tree, Znode, is_local};
 use crate::findings::rules::{is_behind, transaction_lag};
 use crate::probe::{Probe, Timeouts, probe_server};
 
@@ -56,20 +56,12 @@ struct Target {
     server: Option<QuorumServer>,
 }
 
-fn address(host: &str, port: u16) -> String {
-    if host.contains(':') && !host.starts_with('[') {
-        format!("[{host}]:{port}")
-    } else {
-        format!("{host}:{port}")
-    }
-}
-
 impl Target {
     /// Returns the address for clients, or else the one for elections.
     fn address(&self) -> String {
         let peer = self.server.as_ref().and_then(|server| server.addresses.first());
         let election = peer.map(|(_, _, election)| *election);
-        address(&self.host, self.port.or(election).unwrap_or_default())
+        join_host_port(&self.host, self.port.or(election).unwrap_or_default())
     }
 }
 
@@ -94,7 +86,7 @@ fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
         let (host, ..) = server.addresses.first()?.clone();
         let own = if has_tls { server.secure_client.clone() } else { server.client.clone() };
         let (host, port) = match own {
-            Some((client, port)) if is_every_interface(&client) => (host, port),
+            Some((client, port)) if is_wildcard(&client) => (host, port),
             Some(own) => own,
             None => (host, port?),
         };
@@ -204,7 +196,7 @@ async fn measure_lags(
 /// Whether a member's port for elections takes a connection.
 async fn is_electing(target: &Target) -> bool {
     match target.server.as_ref().and_then(|server| server.addresses.first()) {
-        Some((host, _, election)) => is_open(&address(host, *election)).await,
+        Some((host, _, election)) => is_open(&join_host_port(host, *election)).await,
         None => false,
     }
 }
@@ -227,11 +219,11 @@ async fn to_member(target: &Target, answer: &Answer, is_electing: bool) -> Membe
     let server = target.server.as_ref();
     if let Some((host, quorum, election)) = server.and_then(|server| server.addresses.first()) {
         // only a leader listens on its quorum port
-        if member.is_leader() && !is_open(&address(host, *quorum)).await {
-            member.closed.push(address(host, *quorum));
+        if member.is_leader() && !is_open(&join_host_port(host, *quorum)).await {
+            member.closed.push(join_host_port(host, *quorum));
         }
         if !is_electing && !member.is_standalone() {
-            member.closed.push(address(host, *election));
+            member.closed.push(join_host_port(host, *election));
         }
     }
     member

@@ -7,6 +7,7 @@
 use std::io::Read;
 
 use flate2::read::DeflateDecoder;
+use proto::host_port::{HostPort, strip_brackets};
 
 /// Bytes that are read of a jar, whose manifest is among its first entries.
 const MAX_HEAD_BYTES: u64 = 64 << 10;
@@ -48,10 +49,8 @@ impl Agent {
             let port = port.parse().ok()?;
             Some(Self { jar: jar.into(), host: host.into(), port, file: file.into() })
         };
-        let split = match arguments.strip_prefix('[') {
-            Some(rest) => rest.split_once("]:"),
-            None => arguments.split_once(':'),
-        };
+        let split = HostPort::split_host(arguments)
+            .and_then(|(host, rest)| Some((strip_brackets(host), rest.strip_prefix(':')?)));
         split.and_then(on_host).or_else(|| on_host(("0.0.0.0", arguments)))
     }
 

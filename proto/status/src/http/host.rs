@@ -3,10 +3,16 @@
 
 use std::net::IpAddr;
 
+use proto::host_port::{HostPort, strip_brackets};
+
 /// Returns the name or the address in the header `Host`, unless it has characters that neither can have.
 pub fn host_without_port(host: &str) -> Option<String> {
-    let name = match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
+    let name = match HostPort::parse(host) {
+        HostPort { host: name, port: Some(port) }
+            if port.bytes().all(|byte| byte.is_ascii_digit()) =>
+        {
+            name
+        }
         _ => host,
     };
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-._[]:".contains(&byte);
@@ -27,7 +33,7 @@ pub fn is_own_name(name: &str, own: &[String]) -> bool {
 }
 
 fn parse_address(name: &str) -> Option<IpAddr> {
-    name.trim_matches(['[', ']']).parse().ok()
+    strip_brackets(name).parse().ok()
 }
 
 #[cfg(test)]

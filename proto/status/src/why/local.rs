@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper_util::rt::TokioIo;
+use proto::host_port::{is_wildcard, strip_brackets};
 use tokio::net::TcpStream;
 
 use super::Asked;
@@ -153,9 +154,7 @@ async fn ask_broker(
 ) -> Asked {
     let recorded = read(folders, question, count);
     let port = file.value("metrics.http.port").and_then(|port| port.parse().ok());
-    let host = file
-        .value("metrics.http.host")
-        .filter(|host| !proto_runtime::net::listen::is_every_interface(host));
+    let host = file.value("metrics.http.host").filter(|host| !is_wildcard(host));
     let live = match port {
         Some(port @ 1..) => {
             let host = host.unwrap_or("127.0.0.1");
@@ -186,7 +185,7 @@ async fn ask_broker(
 }
 
 async fn get(host: &str, port: u16, question: &Question) -> io::Result<Answer> {
-    let socket = TcpStream::connect((host.trim_matches(['[', ']']), port)).await?;
+    let socket = TcpStream::connect((strip_brackets(host), port)).await?;
     // The page answers only to this name, unless it is open to all.
     let request = hyper::Request::get(format!("/why?{}", question.to_query()))
         .header(hyper::header::HOST, "localhost");

@@ -1,12 +1,13 @@
 //! The syntax of a listener, `NAME://host:port`. The broker checks the parts, and the tools take them as they are written.
 
+use crate::host_port::HostPort;
 use crate::java::text::is_word;
 
 /// Returns the name, the host and the port. An IPv6 address keeps its brackets.
 pub fn split_listener(listener: &str) -> Option<(&str, &str, &str)> {
     let (name, address) = listener.split_once("://")?;
-    let (host, port) = address.rsplit_once(':')?;
-    Some((name, host, port))
+    let HostPort { host, port } = HostPort::parse(address);
+    Some((name, host, port?))
 }
 
 /// Returns the parts of each listener in a list. Leaves out entries of another form.

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
 use super::config::ConfigTextError;
+use crate::host_port::{HostPort, add_brackets, strip_brackets};
 use crate::java::properties::Place;
 use crate::java::text::{is_word, trim};
 
@@ -206,12 +207,8 @@ fn host_or_localhost(host: &str) -> String {
 
 /// Splits at colons, an IPv6 address in brackets being one field.
 pub(super) fn split_fields(text: &str) -> Option<Vec<&str>> {
-    let text = text.trim_end_matches(':');
-    let Some(rest) = text.strip_prefix('[') else {
-        return Some(text.split(':').collect());
-    };
-    let (host, rest) = rest.split_once(']')?;
-    let mut fields = vec![host];
+    let (host, rest) = HostPort::split_host(text.trim_end_matches(':'))?;
+    let mut fields = vec![strip_brackets(host)];
     if !rest.is_empty() {
         fields.extend(rest.strip_prefix(':')?.split(':'));
     }
@@ -228,8 +225,7 @@ pub(super) fn format_host(host: &str) -> String {
                 format!("[{}]", groups.join(":"))
             }
         },
-        _ if host.contains(':') => format!("[{host}]"),
-        _ => host.to_owned(),
+        _ => add_brackets(host).into_owned(),
     }
 }
 

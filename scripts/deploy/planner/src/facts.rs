@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use proto::host_port::strip_brackets;
 use proto_runtime::process::runner;
 use proto_status::tool::deployment;
 use serde::{Deserialize, Serialize};
@@ -279,8 +280,7 @@ pub(crate) struct Machine {
 impl Machine {
     /// Whether a name or an address leads to this machine, as the machine of `observer` resolves it.
     pub(crate) fn has_host(&self, host: &str, observer: &Facts) -> bool {
-        let address =
-            observer.resolved.get(host).map_or(host.trim_matches(['[', ']']), String::as_str);
+        let address = observer.resolved.get(host).map_or(strip_brackets(host), String::as_str);
         let mut own = self.facts.own_addresses.iter().chain(observer.resolved.get(&self.name));
         host == self.name || (!is_loopback(address) && own.any(|own| own == address))
     }

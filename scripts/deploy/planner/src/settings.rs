@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::config::providers::Providers;
+use proto::host_port;
 use proto::java::properties::{Properties, PropertiesError, escape_value, strip_bom_to_latin_1};
 use proto::java::text::trim;
 use proto::kafka::broker_file::BrokerFile;
@@ -160,8 +161,9 @@ impl Settings {
 pub(crate) const PAGE_PORT_KEY: &str = "metrics.http.port";
 pub(crate) const PAGE_PORT: u16 = 7071;
 
+/// Whether a host stands for every interface. The planner keeps the brackets of its hosts.
 pub(crate) fn is_wildcard(host: &str) -> bool {
-    matches!(host, "" | "0.0.0.0" | "::" | "[::]")
+    host_port::is_wildcard(host_port::strip_brackets(host))
 }
 
 pub(crate) fn is_loopback(host: &str) -> bool {

@@ -7,8 +7,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use proto::host_port::is_wildcard;
 use proto_runtime::logging::STARTUP;
-use proto_runtime::net::listen::{self, Listener, Options};
+use proto_runtime::net::listen::{Listener, Options};
 use proto_security::tls::{self, finish, is_tls};
 use socket2::SockRef;
 use tokio::net::TcpStream;
@@ -58,11 +59,7 @@ pub(crate) async fn bind(port: &ClientPort) -> Result<Listener, String> {
     let host = port.host.as_deref().unwrap_or_default();
     let backlog = port.backlog.and_then(|count| i32::try_from(count).ok());
     let options = Options { backlog: backlog.unwrap_or(BACKLOG), ..Options::default() };
-    let address = format!(
-        "{}:{}",
-        if listen::is_every_interface(host) { "0.0.0.0" } else { host },
-        port.port
-    );
+    let address = format!("{}:{}", if is_wildcard(host) { "0.0.0.0" } else { host }, port.port);
     let listener = Listener::open(host, port.port, options).await;
     let listener = listener.require_bound().map_err(|error| failed(&address, &error))?;
     if let Ok(bound) = listener.local_addr() {
@@ -74,7 +71,7 @@ pub(crate) async fn bind(port: &ClientPort) -> Result<Listener, String> {
 
 /// Name and address as Java prints them: tests wait for such a line.
 fn format_address(host: &str, address: IpAddr) -> String {
-    if listen::is_every_interface(host) {
+    if is_wildcard(host) {
         return "0.0.0.0/0.0.0.0".to_owned();
     }
     match host.parse::<IpAddr>() {

@@ -1,21 +1,15 @@
 //! The servers of an ensemble as zoo.cfg or a dynamic file lists them. The text is `proto`'s: the
 //! same lines stand in notifications and transactions.
 
-use std::net::IpAddr;
-
 use super::error::ConfigError;
 
+pub use proto::host_port::is_wildcard;
 pub use proto::quorum::{QuorumConfig, QuorumServer, Role};
 
 impl From<proto::quorum::ConfigTextError> for ConfigError {
     fn from(error: proto::quorum::ConfigTextError) -> Self {
         Self::invalid(error.0)
     }
-}
-
-/// Whether a host stands for every interface of a machine, so that no other one can connect to it.
-pub fn is_wildcard(host: &str) -> bool {
-    host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
 /// One quorum or election address in the lines of two servers.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use proto::host_port::{connectable_host, is_wildcard};
 use proto_client::four_letter::{self, Limits};
 use proto_runtime::metrics::Counter;
 use proto_security::notes::KEPT_CERTIFICATES;
@@ -123,10 +124,8 @@ impl Secure {
         names.extend(config.tls.port.as_ref().and_then(|port| port.host.as_deref()));
 
         let own = self.certificates();
-        let is_missing = |name: &&str| {
-            !proto_runtime::net::listen::is_every_interface(name)
-                && !own.iter().any(|own| own.matches_host(name))
-        };
+        let is_missing =
+            |name: &&str| !is_wildcard(name) && !own.iter().any(|own| own.matches_host(name));
         let names: Vec<&str> = names.into_iter().filter(is_missing).collect();
         let subjects: Vec<&str> = own.iter().map(|own| own.subject.as_str()).collect();
 
@@ -215,9 +214,7 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
         },
     )?;
 
-    let host =
-        port.host.as_deref().filter(|host| !proto_runtime::net::listen::is_every_interface(host));
-    let host = host.unwrap_or("localhost");
+    let host = connectable_host(port.host.as_deref().unwrap_or_default());
     let answer = four_letter::send(host, port.port, Some(&connector), word, Limits::ANY_WORD).await;
     let host = host.to_owned();
     let port = port.port;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::escape::{name_or, shell_word};
+use proto::host_port::HostPort;
 use proto::kafka::listener::{address_of, split_listener};
 use proto_status::cluster::outage::{is_same_host, may_have_quorum};
 use proto_status::doctor::checks::find_duplicates;
@@ -147,7 +148,8 @@ fn find_running_elsewhere<'a>(
     let kafka = facts.kafka()?;
     let id = i32::try_from(id).ok()?;
     let registered = kafka.brokers.get(&id)?;
-    let (host, port) = registered.rsplit_once(':')?;
+    let HostPort { host, port } = HostPort::parse(registered);
+    let port = port?;
 
     // The broker of this file may still run with its former id, under any name of its machine.
     let is_stored_here = |path: &str| file.stored_ids.iter().any(|(own, _)| own == path);
@@ -159,12 +161,12 @@ fn find_running_elsewhere<'a>(
 
     // Without a host a broker advertises the name of its machine, which may resolve to localhost.
     let own = advertised_of(file).map_or(vec![":9092"], |(_, addresses)| addresses);
-    let is_own = own.iter().filter_map(|own| own.rsplit_once(':')).any(|(own_host, own_port)| {
-        let is_own_host = match own_host.trim_matches(['[', ']']) {
+    let is_own = own.iter().map(|own| HostPort::parse(own)).any(|own| {
+        let is_own_host = match own.bare_host() {
             "" => is_local(host) || is_same_host(&machine.name, host),
             own_host => is_same_host(own_host, host),
         };
-        own_port == port && is_own_host
+        own.port == Some(port) && is_own_host
     });
     (!is_own && !kafka.unreachable.contains(&id)).then_some(registered)
 }

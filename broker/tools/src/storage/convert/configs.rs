@@ -10,6 +10,7 @@ use broker_common::config::{EndPoint, KafkaConfig, SecurityProtocol, keys};
 use broker_common::node::storage::FormattedNode;
 use kafka_record_tools::errors::Failure;
 use kafka_record_tools::shared::options::split_list;
+use proto::host_port::add_brackets;
 use proto::java::properties::{Properties, escape_value};
 
 use crate::storage::{PEER_PORTS, to_failure, to_settings};
@@ -156,8 +157,7 @@ fn zookeeper_file(
         .map_or_else(|| Ok(default_peer_ports(node)), |text| parse_peer_ports(node, text))?;
     if node.voters.len() > 1 {
         for (position, (voter, ports)) in node.voters.iter().zip(ports).enumerate() {
-            let host = &voter.address.host;
-            let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
+            let host = add_brackets(&voter.address.host);
             lines.push(format!("server.{}={host}:{ports}", server_id(node, position)));
         }
     }

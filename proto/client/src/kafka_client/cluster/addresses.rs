@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use proto::host_port::HostPort;
 use proto::kafka::listener;
 use proto_runtime::net::resolver;
 use tokio::task::JoinSet;
@@ -22,15 +23,15 @@ pub struct AddressError(pub String);
 pub fn parse_addresses(list: &str) -> Result<Vec<(String, u16)>, AddressError> {
     let mut addresses = Vec::new();
     for item in list.split(',').map(str::trim).filter(|s| !s.is_empty()) {
-        let parsed = listener::address_of(item).rsplit_once(':').and_then(|(host, port)| {
-            // to Java no name is the name of the loopback address
-            let host = match host.trim_start_matches('[').trim_end_matches(']') {
-                "" => "localhost",
-                host => host,
-            };
-            Some((host.to_owned(), port.parse().ok()?))
-        });
-        addresses.push(parsed.ok_or_else(|| AddressError(item.to_owned()))?);
+        let address = HostPort::parse(listener::address_of(item));
+        let port = address.port_number().ok_or_else(|| AddressError(item.to_owned()))?;
+
+        // Java accepts either bracket without the other. To it no name is the name of the loopback address.
+        let host = match address.host.trim_start_matches('[').trim_end_matches(']') {
+            "" => "localhost",
+            host => host,
+        };
+        addresses.push((host.to_owned(), port));
     }
 
     if addresses.is_empty() {

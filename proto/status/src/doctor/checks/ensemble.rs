@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::escape::shell_word;
+use proto::host_port::is_wildcard;
 use proto::java::interval::parse_interval_ms;
 use proto::java::properties::decode_long;
 use proto::quorum::QuorumServer;
 use proto_runtime::format::text::format_size;
-use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::process::runner::Service;
 
 use super::service::{infer_runner, start_command};
@@ -132,7 +132,7 @@ pub fn find_duplicates<'a>(
 }
 
 fn has_wildcard(server: &QuorumServer) -> bool {
-    server.addresses.iter().any(|(host, ..)| is_every_interface(host))
+    server.addresses.iter().any(|(host, ..)| is_wildcard(host))
 }
 
 /// Whether two lines describe one server. `0.0.0.0` stands for any host.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use proto::escape::name_or;
+use proto::host_port::HostPort;
 
 use crate::doctor::facts::{Facts, Kind, Machine, host_of};
 use crate::findings::{Finding, Rule};
@@ -65,7 +66,7 @@ pub(super) fn check_name_resolution(facts: &Facts) -> Vec<Finding> {
 }
 
 pub fn firewall_command(address: &str) -> String {
-    let port = name_or(address.rsplit(':').next().unwrap_or_default(), "PORT");
+    let port = name_or(HostPort::parse(address).port.unwrap_or_default(), "PORT");
     let host = name_or(host_of(address), "HOST");
     format!("on {host}, for the address of this machine: ufw allow from ADDRESS to any port {port}")
 }

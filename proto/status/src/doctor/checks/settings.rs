@@ -1,8 +1,8 @@
 //! Checks of single configuration files: the results of `--check`, and settings of ZooKeeper that it accepts.
 
 use proto::escape::shell_word;
+use proto::host_port::is_wildcard;
 use proto::quorum::QuorumServer;
-use proto_runtime::net::listen::is_every_interface;
 
 use super::machines::findings_per_item;
 use crate::check::ProblemKind;
@@ -91,8 +91,7 @@ fn shared_ports(file: &ConfigFile, server: &QuorumServer) -> Vec<(String, u16)> 
     let listens_on_all = file.has_value("quorumListenOnAllIPs", "true");
     let is_shared = |(_, host, port): &(String, Option<&str>, u16)| {
         server.addresses.iter().any(|(own, quorum, election)| {
-            let is_same_host =
-                |host: &str| host == own || is_every_interface(host) || is_every_interface(own);
+            let is_same_host = |host: &str| host == own || is_wildcard(host) || is_wildcard(own);
             [quorum, election].contains(&port) && (listens_on_all || host.is_none_or(is_same_host))
         })
     };

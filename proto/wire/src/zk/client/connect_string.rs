@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use crate::host_port::{HostPort, join_host_port};
 use crate::zk::path::{self, PathError};
 
 const DEFAULT_PORT: u16 = 2181;
@@ -17,11 +18,7 @@ pub struct Server {
 
 impl fmt::Display for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.host.contains(':') {
-            write!(f, "[{}]:{}", self.host, self.port)
-        } else {
-            write!(f, "{}:{}", self.host, self.port)
-        }
+        f.write_str(&join_host_port(&self.host, self.port))
     }
 }
 
@@ -69,11 +66,14 @@ impl ConnectString {
 }
 
 fn parse_server(text: &str) -> Result<Server, ConnectStringError> {
-    let (host, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        Some((host, rest)) => (host, rest.strip_prefix(':').unwrap_or_default()),
-        None => text.rsplit_once(':').unwrap_or((text, "")),
+    // Java ignores what follows the brackets, unless it begins with a colon.
+    let address = match HostPort::split_host(text) {
+        Some((host, rest)) if host.starts_with('[') => {
+            HostPort { host, port: rest.strip_prefix(':') }
+        }
+        _ => HostPort::parse(text),
     };
-    let port = match port {
+    let port = match address.port.unwrap_or_default() {
         "" => DEFAULT_PORT,
         port => port.parse().map_err(|_| ConnectStringError::BadPort {
             server: text.to_owned(),
@@ -82,6 +82,7 @@ fn parse_server(text: &str) -> Result<Server, ConnectStringError> {
     };
 
     // to Java no name is the name of the loopback address
+    let host = address.bare_host();
     let host = if host.is_empty() { "localhost" } else { host };
     Ok(Server { host: host.to_owned(), port })
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use broker_common::security::{Authorizer, Operation, Principal, ResourceType};
 use broker_common::zk::acls;
+use proto::host_port::HostPort;
 
 use super::{Host, output};
 use crate::Failure;
@@ -68,7 +69,8 @@ fn list_connections() -> Result<BTreeSet<(String, SocketAddr)>, Failure> {
     let sockets = output("ss", &["-Htn", "state", "established"])?;
     let connections = sockets.lines().filter_map(|line| {
         let mut ends = line.split_whitespace().skip(2);
-        Some((ends.next()?.rsplit(':').next()?.to_owned(), ends.next()?.parse().ok()?))
+        let port = HostPort::parse(ends.next()?).port?;
+        Some((port.to_owned(), ends.next()?.parse().ok()?))
     });
     Ok(connections.collect())
 }

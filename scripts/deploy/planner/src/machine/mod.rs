@@ -25,6 +25,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use proto::host_port::HostPort;
 use proto::java::properties::escape_value;
 use proto_client::four_letter::Srvr;
 use proto_status::cluster::State;
@@ -186,7 +187,7 @@ impl Host {
         let own = [&self.zookeeper, &self.kafka, &now.zookeeper, &now.kafka]
             .map(|one| Some(one.process.as_ref()?.pid));
         let listeners = sockets.lines().filter_map(|line| {
-            let port = line.split_whitespace().nth(3)?.rsplit(':').next()?.parse().ok()?;
+            let port = HostPort::parse(line.split_whitespace().nth(3)?).port_number()?;
             let (program, rest) = line.split_once("((\"")?.1.split_once("\",pid=")?;
             let pid =
                 rest.split(',').next()?.parse().ok().filter(|pid| !own.contains(&Some(*pid)))?;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use broker_common::config::{KafkaConfig, Settings};
 use broker_common::extensions::Extension;
 use nix::unistd::{User, getegid, geteuid, getgroups, initgroups, setegid, seteuid, setgroups};
+use proto::host_port::strip_brackets;
 use proto::java::properties::Properties;
 use proto::kafka::ErrorCode;
 use proto::kafka::listener::split_listener;
@@ -92,7 +93,7 @@ fn ask_broker(file: &str, addresses: &[String]) -> Result<Repairs, Box<dyn Error
 
     let mut first_reason = None;
     for address in candidates {
-        match ask_at(&config, host.trim_matches(['[', ']']), port, address)? {
+        match ask_at(&config, strip_brackets(host), port, address)? {
             Repairs::Silent(reason) => first_reason = first_reason.or(Some(reason)),
             answer => return Ok(answer),
         }

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access};
+use proto::host_port::{connectable_host, strip_brackets};
 use proto::kafka::listener::{protocol_of, split_listeners};
 use proto::kafka::messages::metadata::MetadataResponse;
 use proto_client::four_letter::{self, Srvr};
@@ -28,7 +29,7 @@ use super::zookeeper::{block_on, find_client_address};
 use super::{MAX_FILE_BYTES, list_store_lines, read_text};
 use crate::Failure;
 use crate::facts::Service::{self, Kafka, ZooKeeper};
-use crate::settings::{PAGE_PORT, PAGE_PORT_KEY, Settings, is_wildcard};
+use crate::settings::{PAGE_PORT, PAGE_PORT_KEY, Settings};
 use crate::status::{Finding, NEEDS_KEY, Page, ServerState, Status};
 
 /// The time for one answer of a server on this machine.
@@ -180,7 +181,7 @@ impl Visible {
 
         let map = self.value("listener.security.protocol.map");
         let listeners = split_listeners(&list).filter_map(|(name, host, port)| {
-            let host = if is_wildcard(host) { "localhost" } else { host.trim_matches(['[', ']']) };
+            let host = connectable_host(strip_brackets(host));
             let protocol = protocol_of(name, map).to_uppercase();
             Some(Listener { host: host.into(), port: port.trim().parse().ok()?, protocol })
         });

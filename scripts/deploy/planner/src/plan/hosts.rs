@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use proto::host_port::strip_brackets;
 use proto::kafka::listener::split_listeners;
 
 use super::layout::Layout;
@@ -10,7 +11,7 @@ use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::settings::{is_loopback, is_wildcard};
 
 pub(super) fn is_address(host: &str) -> bool {
-    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+    strip_brackets(host).parse::<IpAddr>().is_ok()
 }
 
 impl Layout<'_> {

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use proto::host_port::HostPort;
+
 use crate::settings::Settings;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,8 +20,7 @@ impl Member {
 
     fn parse(value: &str) -> Self {
         let value = value.split(';').next().unwrap_or_default().replace(' ', "");
-        let host_end = value.find(']').map(|at| at + 1).or(value.find(':')).unwrap_or(value.len());
-        let (host, rest) = value.split_at(host_end);
+        let (host, rest) = HostPort::split_host(&value).unwrap_or((&value, ""));
         let rest = rest.trim_start_matches(':').to_lowercase();
         let ports = rest.trim_end_matches(":participant").trim_end_matches(":observer");
         Self { host: host.into(), ports: ports.into(), is_voter: !rest.ends_with(":observer") }

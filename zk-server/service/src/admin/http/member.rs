@@ -1,6 +1,7 @@
 //! Commands of the AdminServer about the ensemble (Java: `LeaderCommand`, `SyncedObserverConsCommand`,
 //! `VotingViewCommand`, `ZabStateCommand` of `Commands`).
 
+use proto::host_port::join_host_port;
 use serde_json::{Value, json};
 
 use super::commands::{Body, to_body};
@@ -68,7 +69,7 @@ pub(super) fn voting_view(admin: &AdminState) -> Body {
     let view: Body = voters
         .map(|server| {
             let addresses = |port: fn(&(String, u16, u16)) -> u16| -> Vec<String> {
-                server.addresses.iter().map(|a| format_host_port(&a.0, port(a))).collect()
+                server.addresses.iter().map(|a| join_host_port(&a.0, port(a))).collect()
             };
             let view = json!({
                 "server_addresses": addresses(|a| a.1),
@@ -113,7 +114,7 @@ pub(super) fn zab_state(admin: &AdminState) -> Body {
 /// Fields of Java's `MultipleAddresses` that hold a server's addresses.
 fn addresses_json(server: &QuorumServer, port: fn(&(String, u16, u16)) -> u16) -> Value {
     let all = &server.addresses;
-    let shown: Vec<String> = all.iter().map(|a| format_host_port(&a.0, port(a))).collect();
+    let shown: Vec<String> = all.iter().map(|a| join_host_port(&a.0, port(a))).collect();
     let ports: Vec<u16> = all.iter().map(port).collect();
     let hosts: Vec<&str> = all.iter().map(|a| a.0.as_str()).collect();
 
@@ -136,7 +137,7 @@ fn addresses_json(server: &QuorumServer, port: fn(&(String, u16, u16)) -> u16) -
 /// Where clients reach a server, as far as this one knows.
 fn client_address(admin: &AdminState, server: &QuorumServer, me: ServerId) -> String {
     if let Some((host, port)) = &server.client {
-        return format_host_port(host, *port);
+        return join_host_port(host, *port);
     }
     if ServerId(server.id) != me {
         return String::new();
@@ -144,10 +145,6 @@ fn client_address(admin: &AdminState, server: &QuorumServer, me: ServerId) -> St
 
     admin.config.client.as_ref().map_or(String::new(), |client| {
         let host = client.host.as_deref().unwrap_or("0.0.0.0");
-        format_host_port(host, admin.ports.bound.get().unwrap_or(client.port))
+        join_host_port(host, admin.ports.bound.get().unwrap_or(client.port))
     })
-}
-
-fn format_host_port(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

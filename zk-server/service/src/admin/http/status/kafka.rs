@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use proto::host_port::strip_brackets;
 use proto::kafka::extensions::znodes::registration;
 use proto::kafka::listener::split_listener;
 use proto_runtime::join_bounded::join_bounded;
@@ -163,7 +164,7 @@ fn read_broker(tree: &PublicTree, id: NodeId) -> Broker {
     let value = value.unwrap_or_default();
     let of_endpoint = || {
         let (_, host, port) = split_listener(value["endpoints"][0].as_str()?)?;
-        Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
+        Some((strip_brackets(host).to_owned(), port.parse().ok()?))
     };
 
     let of_version_1 = || Some((value["host"].as_str()?.to_owned(), int(&value["port"])?));

@@ -1,10 +1,10 @@
 //! The servers of the ensemble: their answers to `srvr`, corrected by what this server knows from its own connections. A
 //! client port that is closed to this server is therefore not a finding. A server whose election port answers is not down.
 
+use proto::host_port::is_wildcard;
 use proto::quorum::PeerState;
 use proto_runtime::format::text::format_count;
 use proto_runtime::join_bounded::join_bounded;
-use proto_runtime::net::listen::is_every_interface;
 use proto_runtime::process::runner::Runner;
 use proto_security::tls::{Connector, Settings};
 use proto_status::cluster::servers::query_servers;
@@ -206,7 +206,7 @@ fn client_address(
 ) -> Option<(String, u16)> {
     let host = host_of(server);
     match written {
-        Some((client, port)) if is_every_interface(client) => Some((host.to_owned(), *port)),
+        Some((client, port)) if is_wildcard(client) => Some((host.to_owned(), *port)),
         Some(client) => Some(client.clone()),
         None => {
             let is_alone = all.iter().filter(|other| host_of(other) == host).count() == 1;

@@ -7,6 +7,8 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::process::Command;
 
+use proto::quorum::PortKind;
+
 use super::facts::ConfigFile;
 use crate::tool::process::read_file;
 
@@ -29,11 +31,8 @@ pub(super) fn find_limited_clients(
         return Vec::new();
     }
 
-    let keys = ["clientPort", "secureClientPort"];
-    let mut ports = Vec::from_iter(keys.iter().filter_map(|key| file.value(key)?.parse().ok()));
-    for server in file.ensemble().servers.iter().filter(|server| Some(server.id) == own_id) {
-        ports.extend(server.client.iter().chain(&server.secure_client).map(|(_, port)| *port));
-    }
+    let addresses = [PortKind::Plain, PortKind::Tls].map(|kind| file.client_address(own_id, kind));
+    let ports = Vec::from_iter(addresses.iter().flatten().map(|address| address.port));
 
     let table = read_file(pid, "net/tcp") + &read_file(pid, "net/tcp6");
     let mut counts = BTreeMap::new();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use proto::host_port::{connectable_host, is_wildcard, join_host_port};
 use proto::java::properties::Properties;
-use proto::quorum::QuorumServer;
+use proto::quorum::{ClientAddress, PortKind, QuorumServer};
 use proto::zk::ErrorCode;
 use proto::zk::acl::perms;
 use proto::zk::client::{ConnectString, Error};
@@ -65,32 +65,25 @@ impl Target {
     }
 }
 
-fn client_port(file: &ConfigFile, has_tls: bool) -> Option<u16> {
-    let key = if has_tls { "secureClientPort" } else { "clientPort" };
-    file.value(key)?.parse().ok()
-}
-
-/// The ports of a `zoo.cfg` for clients with TLS, or for those without.
-fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
-    let host_key = if has_tls { "secureClientPortAddress" } else { "clientPortAddress" };
-    let port = client_port(file, has_tls);
+/// Returns the ports of a `zoo.cfg` for clients with TLS, or for those without.
+fn client_ports(file: &ConfigFile, kind: PortKind) -> Vec<Target> {
     let servers = file.ensemble().servers;
     if servers.is_empty() {
-        let host = connectable_host(file.value(host_key).unwrap_or_default());
-        let alone =
-            port.map(|port| Target { host: host.to_owned(), port: Some(port), server: None });
+        let alone = file.client_address(None, kind).map(|address| {
+            let host = connectable_host(address.host.as_deref().unwrap_or_default());
+            Target { host: host.to_owned(), port: Some(address.port), server: None }
+        });
         return alone.into_iter().collect();
     }
 
     let each = servers.into_iter().filter_map(|server| {
-        let (host, ..) = server.addresses.first()?.clone();
-        let own = if has_tls { server.secure_client.clone() } else { server.client.clone() };
-        let (host, port) = match own {
-            Some((client, port)) if is_wildcard(&client) => (host, port),
-            Some(own) => own,
-            None => (host, port?),
-        };
-        let host = connectable_host(&host).to_owned();
+        let (peer_host, ..) = server.addresses.first()?;
+        let ClientAddress { host, port, is_from_line } =
+            file.client_address(Some(server.id), kind)?;
+
+        // The members share the port of this file's keys, but each has a host of its own.
+        let host = host.filter(|host| is_from_line && !is_wildcard(host));
+        let host = connectable_host(host.as_ref().unwrap_or(peer_host)).to_owned();
         let server = Some(server);
         Some(Target { host, port: Some(port), server })
     });
@@ -98,11 +91,12 @@ fn client_ports(file: &ConfigFile, has_tls: bool) -> Vec<Target> {
 }
 
 /// Gives the members that share a host the ports of their own files among `paths`, because they cannot share a port too.
-fn separate_ports(targets: &mut [Target], paths: &[String], has_tls: bool) {
+fn separate_ports(targets: &mut [Target], paths: &[String], kind: PortKind) {
     let read_port = |path: &String| {
         let file = ConfigFile::read_as_running(path).ok()?;
         let myid = ConfigFile::read(&format!("{}/myid", file.value("dataDir")?)).ok()?;
-        Some((myid.number("myid")?, client_port(&file, has_tls)?))
+        let id = myid.number("myid")?;
+        Some((id, file.client_address(Some(id), kind)?.port))
     };
     let ports: BTreeMap<i64, u16> = paths.iter().filter_map(read_port).collect();
 
@@ -117,10 +111,10 @@ fn separate_ports(targets: &mut [Target], paths: &[String], has_tls: bool) {
 
 /// Whether the members can be asked only with TLS: they have no other port, or one for their own machines.
 fn needs_tls(file: &ConfigFile) -> bool {
-    let plain = client_ports(file, false);
+    let plain = client_ports(file, PortKind::Plain);
     let is_private = file.value("clientPortAddress").is_some_and(is_local);
     let is_apart = plain.iter().any(|target| !is_local(&target.host));
-    !client_ports(file, true).is_empty() && (plain.is_empty() || is_private && is_apart)
+    !client_ports(file, PortKind::Tls).is_empty() && (plain.is_empty() || is_private && is_apart)
 }
 
 /// Whether a connection can be made from this machine.
@@ -254,8 +248,9 @@ pub(super) async fn inspect_ensemble(
         }
     };
 
-    let mut targets = client_ports(file, connector.is_some());
-    separate_ports(&mut targets, all_paths, connector.is_some());
+    let kind = if connector.is_some() { PortKind::Tls } else { PortKind::Plain };
+    let mut targets = client_ports(file, kind);
+    separate_ports(&mut targets, all_paths, kind);
 
     let session = |server: &str| session_config(server, connector.clone(), kafka);
     inspect_servers(&targets, connector.as_deref(), session).await
@@ -424,4 +419,23 @@ async fn read_tree(client: &ZkClient, tree: &mut Tree) -> Result<(), Error> {
         largest.truncate(MAX_REPORTED_ZNODES);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tool::Kind;
+
+    #[test]
+    fn each_member_is_asked_at_the_address_of_its_line_or_at_its_own_host() {
+        let text = "clientPort=5\nclientPortAddress=a\nserver.1=a:1:2\nserver.2=b:1:2\n\
+                    server.3=c:1:2;6\nserver.4=d:1:2;[::]:7\nserver.5=e:1:2;[fd00::5]:8";
+        let properties = Properties::parse("zoo.cfg", text.as_bytes()).unwrap();
+        let file = ConfigFile::new(Kind::ZooKeeper, "zoo.cfg", &properties);
+
+        let targets = client_ports(&file, PortKind::Plain);
+        let addresses = Vec::from_iter(targets.iter().map(Target::address));
+        assert_eq!(addresses, ["a:5", "b:5", "c:6", "d:7", "[fd00::5]:8"]);
+        assert!(client_ports(&file, PortKind::Tls).is_empty());
+    }
 }

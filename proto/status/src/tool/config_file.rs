@@ -8,7 +8,7 @@ use proto::java::properties::Properties;
 use proto::kafka::broker_file::BrokerFile;
 pub use proto::kafka::broker_file::DEFAULT_LOG_DIR;
 use proto::kafka::listener::split_listeners;
-use proto::quorum::{QuorumConfig, Role};
+use proto::quorum::{ClientAddress, PortKind, QuorumConfig, Role, find_client_address};
 use proto_security::secrets::shown_value;
 use serde::{Deserialize, Serialize};
 
@@ -171,6 +171,12 @@ impl ConfigFile {
             properties.set(key.clone(), value.clone(), *line);
         }
         QuorumConfig::parse(&properties, false, true).unwrap_or_default()
+    }
+
+    /// Returns the address for clients that this file gives the server with this id.
+    pub fn client_address(&self, id: Option<i64>, kind: PortKind) -> Option<ClientAddress> {
+        let entries = self.entries.iter().map(|(key, value, _)| (key.as_str(), value.as_str()));
+        find_client_address(entries, id, kind)
     }
 
     /// The hosts of the voters.

@@ -2,6 +2,7 @@
 //! of the ensemble as text (Java: `org.apache.zookeeper.server.quorum`).
 
 pub mod auth;
+pub mod client_address;
 pub mod config;
 pub mod election;
 pub mod identities;
@@ -13,6 +14,7 @@ pub mod server_line;
 mod tests;
 
 pub use auth::{AuthPacket, AuthPacketError, AuthStatus, is_sasl};
+pub use client_address::{ClientAddress, PortKind, find_client_address};
 pub use config::{ConfigTextError, QuorumConfig};
 pub use election::{Notification, PeerState};
 pub use identities::Identities;

@@ -59,7 +59,8 @@ impl QuorumServer {
         let addresses = parts.next().unwrap_or_default();
         let mut next_client = || match parts.next() {
             Some(client) if !client.is_empty() => {
-                parse_client_address(client).ok_or_else(|| bad(FORM)).map(Some)
+                let (host, port) = parse_client_address(client).ok_or_else(|| bad(FORM))?;
+                Ok(Some((host.unwrap_or_else(|| "0.0.0.0".to_owned()), port)))
             }
             _ => Ok(None),
         };
@@ -188,11 +189,12 @@ fn parse_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
     Ok(((host_or_localhost(host), data, election), role))
 }
 
-fn parse_client_address(text: &str) -> Option<(String, u16)> {
+/// Parses `[host:]port`.
+pub(super) fn parse_client_address(text: &str) -> Option<(Option<String>, u16)> {
     let fields = split_fields(text)?;
     match fields.as_slice() {
-        [port] => Some(("0.0.0.0".to_owned(), port.parse().ok()?)),
-        [host, port] => Some((host_or_localhost(host), port.parse().ok()?)),
+        [port] => Some((None, port.parse().ok()?)),
+        [host, port] => Some((Some(host_or_localhost(host)), port.parse().ok()?)),
         _ => None,
     }
 }

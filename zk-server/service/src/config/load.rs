@@ -8,6 +8,7 @@ use std::path::Path;
 use proto::java::jaas::path_of;
 use proto::java::properties::Properties;
 use proto::java::text::{decode, trim};
+use proto::quorum::{ClientAddress, PortKind, find_client_address};
 use proto_runtime::process::java_options;
 use proto_security::secrets;
 use proto_status::check::ProblemKind;
@@ -108,6 +109,18 @@ pub fn read_value(path: &Path, key: &str) -> Result<Option<String>, ConfigError>
         "myid" => Ok(read_myid(&cfg)?.map(|text| trim(&text).to_owned())),
         key => Ok(cfg.trimmed_value(key).map(str::to_owned)),
     }
+}
+
+/// Returns the address for clients as a start finds it. A dynamic file or a `myid` that cannot be read has no part in it.
+pub fn read_client_address(path: &Path, kind: PortKind) -> Option<ClientAddress> {
+    let read_properties = |path: &Path| parse(path, &read(path).ok()?).ok();
+    let cfg = read_properties(path)?;
+    let dynamic = cfg.trimmed_value("dynamicConfigFile").map(Path::new).and_then(read_properties);
+    let myid = read_myid(&cfg).ok().flatten();
+    let id = myid.and_then(|text| trim(&text).parse().ok());
+
+    let lines = cfg.iter().chain(dynamic.iter().flat_map(Properties::iter));
+    find_client_address(lines.map(|line| (line.key.as_str(), line.value.as_str())), id, kind)
 }
 
 /// The first release took characters off the end of a folder's name that Java leaves: half of an `à`, for instance.
@@ -335,5 +348,36 @@ mod tests {
         let config = warnings();
         let part = "an earlier version of this server kept its data in";
         assert!(config.warnings[0].message.contains(part), "{:?}", config.warnings);
+    }
+
+    #[test]
+    fn tools_find_the_client_address_that_a_start_binds() {
+        for (keys, line) in [
+            ("clientPort=5", "a:1:2"),
+            ("clientPort=5\nclientPortAddress=", "a:1:2"),
+            ("clientPort=5\nclientPortAddress=::1", "a:1:2"),
+            ("clientPort=5", "a:1:2;10.0.0.1:5"),
+            ("clientPort=5\nclientPortAddress=0.0.0.0", "a:1:2;10.0.0.1:5"),
+            ("clientPort=5\nclientPortAddress=b", "a:1:2;5"),
+            ("", "a:1:2;[::1]:5"),
+            ("", "a:1:2;:5"),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let file = dir.path().join("zoo.cfg");
+            let dynamic = dir.path().join("members");
+            let members = format!("server.1={line}\nserver.2=c:1:2\nserver.3=d:1:2");
+            std::fs::write(dir.path().join("myid"), "1\n").unwrap();
+            std::fs::write(&dynamic, &members).unwrap();
+
+            for members in [members, format!("dynamicConfigFile={}", dynamic.display())] {
+                let data = dir.path().display();
+                let text = format!("dataDir={data}\ninitLimit=5\nsyncLimit=5\n{keys}\n{members}");
+                std::fs::write(&file, &text).unwrap();
+
+                let bound = load(&file, JvmFlags::default()).unwrap().0.client.unwrap();
+                let found = read_client_address(&file, PortKind::Plain).unwrap();
+                assert_eq!((found.host, found.port), (bound.host, bound.port), "{text}");
+            }
+        }
     }
 }

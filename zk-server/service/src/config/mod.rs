@@ -29,7 +29,7 @@ pub use error::{ConfigError, ConfigErrorKind};
 pub use flags::JvmFlags;
 pub use https::{AdminTls, MetricsPorts};
 pub use key::{Key, Kind, ReadFrom, Status};
-pub use load::{load, load_arguments, read_value};
+pub use load::{load, load_arguments, read_client_address, read_value};
 pub use path_stats::PathStats;
 pub use quorum::{QuorumConfig, QuorumServer, Role, find_shared_addresses, is_wildcard};
 pub use resolve::{Settings, Value};

@@ -68,18 +68,9 @@ fn connection_config(options: &Options) -> Result<ClientConfig, ToolError> {
     // A voter's login goes to no server that the user names.
     let names_server = options.connection.iter().any(|option| option.starts_with("-server="));
     let server = if names_server { Server::Ordinary(None) } else { Server::find(options)? };
-    let value = |key| server.value(key).ok().flatten();
-    let mut args = Vec::new();
-    if let Some(port) = value("clientPort") {
-        let host = value("clientPortAddress").filter(|host| host != "0.0.0.0");
-        args.push(match host.as_deref().unwrap_or("localhost") {
-            host if host.contains(':') && !host.starts_with('[') => {
-                format!("-server=[{host}]:{port}")
-            }
-            host => format!("-server={host}:{port}"),
-        });
-    }
 
+    let mut args =
+        Vec::from_iter(server.local_address().map(|address| format!("-server={address}")));
     args.extend_from_slice(&options.connection);
     let arguments = Arguments::parse(&args).map_err(Failure::new);
     let mut config =

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use proto::host_port::{connectable_host, join_host_port};
+use proto::quorum::PortKind;
 use proto_client::zk_client::ClientConfig;
 use proto_security::tls::Connector;
 use proto_status::tool::{ConfigFile, installed_nodes};
@@ -57,14 +59,26 @@ impl Server {
         folders.is_ok_and(|it| it.data_dir.join(VERSION_DIR).try_exists().unwrap_or(true))
     }
 
+    fn zoo_cfg(&self) -> Option<PathBuf> {
+        match self {
+            Self::Ordinary(file) => file.clone(),
+            Self::Voter(folder) => Some(folder.join("zoo.cfg")),
+        }
+    }
+
+    /// Returns the `host:port` without TLS at which this machine reaches the server.
+    pub(super) fn local_address(&self) -> Option<String> {
+        let address = config::read_client_address(&self.zoo_cfg()?, PortKind::Plain)?;
+        let host = connectable_host(address.host.as_deref().unwrap_or_default());
+        Some(join_host_port(host, address.port))
+    }
+
     /// Reads a key of the server's `zoo.cfg`.
     pub(super) fn value(&self, key: &str) -> Result<Option<String>, ToolError> {
-        let file = match self {
-            Self::Ordinary(None) => return Ok(None),
-            Self::Ordinary(Some(file)) => file,
-            Self::Voter(folder) => &folder.join("zoo.cfg"),
+        let Some(file) = self.zoo_cfg() else {
+            return Ok(None);
         };
-        let value = config::read_value(file, key).map_err(ToolError::Config)?;
+        let value = config::read_value(&file, key).map_err(ToolError::Config)?;
         Ok(value.filter(|value| !value.is_empty()))
     }
 
@@ -122,4 +136,29 @@ fn read_named_node(zoo_cfg: &Path) -> Result<Option<ConfigFile>, ToolError> {
     }
     let file = ConfigFile::read_as_running(&named.join("server.properties").to_string_lossy());
     Ok(file.ok().filter(ConfigFile::is_node))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[allow(clippy::disallowed_methods, reason = "a test: writes a configuration")]
+    fn restore_goes_to_the_port_on_which_the_server_listens() {
+        for (lines, address) in [
+            ("clientPort=5\nclientPortAddress=::", Some("localhost:5")),
+            ("clientPort=5\nclientPortAddress=::1", Some("[::1]:5")),
+            ("clientPort=5\nserver.1=a:1:2;10.0.0.1:5", Some("10.0.0.1:5")),
+            ("server.1=a:1:2;5\nserver.2=a:3:4;2181", Some("localhost:5")),
+            ("secureClientPort=6", None),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let file = dir.path().join("zoo.cfg");
+            std::fs::write(&file, format!("dataDir={}\n{lines}", dir.path().display())).unwrap();
+            std::fs::write(dir.path().join("myid"), "1").unwrap();
+
+            let server = Server::Ordinary(Some(file));
+            assert_eq!(server.local_address().as_deref(), address, "{lines}");
+        }
+    }
 }

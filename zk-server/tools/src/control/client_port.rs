@@ -1,12 +1,12 @@
-//! Finds the port for clients in a configuration, in the order of Apache's script, and sends `srvr` to it.
+//! Chooses a server's port for clients, with the messages of Apache's script, and sends `srvr` to it.
 
-use std::path::Path;
-
+use proto::host_port::is_wildcard;
+use proto::quorum::{ClientAddress, PortKind};
 use proto_client::four_letter::{self, Limits};
 use zk_service::config;
 use zk_service::net::secure;
 
-use super::{Instance, read_value};
+use super::Instance;
 
 pub(super) struct ClientPort {
     pub(super) host: String,
@@ -17,51 +17,27 @@ pub(super) struct ClientPort {
 impl ClientPort {
     /// Prefers the port without TLS. `report` gets the lines that Apache's script prints during its search.
     pub(super) fn find(instance: &Instance<'_>, report: fn(&str)) -> Option<Self> {
-        let plain = Self::from_key(instance, "clientPort");
-        if let Some(plain) = plain.or_else(|| Self::from_member_line(instance, report)) {
-            return Some(plain);
+        let mut plain = config::read_client_address(instance.config, PortKind::Plain);
+        if instance.value("clientPort").is_none() {
+            report_search_in_lines(instance, plain.is_some(), report);
+        } else if let Some(address) = &mut plain
+            && address.host.as_deref().is_none_or(is_wildcard)
+        {
+            // Apache's script prints the host of the keys, which also leads to a server on every interface.
+            address.host = instance.value("clientPortAddress");
+        }
+        if let Some(address) = plain {
+            return Some(Self::new(address, PortKind::Plain));
         }
 
         report("Client port not found. Looking for secureClientPort in the static config.");
-        let port = Self::from_key(instance, "secureClientPort")?;
-        Some(Self { is_secure: true, ..port })
+        let address = config::read_client_address(instance.config, PortKind::Tls)?;
+        Some(Self::new(address, PortKind::Tls))
     }
 
-    fn new(host: Option<String>, number: &str) -> Option<Self> {
-        let host = host.unwrap_or_else(|| "localhost".to_owned());
-        Some(Self { host, number: number.trim().parse().ok()?, is_secure: false })
-    }
-
-    fn from_key(instance: &Instance<'_>, key: &str) -> Option<Self> {
-        Self::new(instance.value(&format!("{key}Address")), &instance.value(key)?)
-    }
-
-    fn from_member_line(instance: &Instance<'_>, report: fn(&str)) -> Option<Self> {
-        let Some(id) = instance.value("myid").and_then(|id| id.parse::<u64>().ok()) else {
-            report(
-                "myid could not be determined, will not able to locate clientPort in the server configs.",
-            );
-            return None;
-        };
-
-        let read = |file: &Path| {
-            let line = read_value(file, &format!("server.{id}"))?;
-            let address = line.split(';').nth(1)?.trim();
-            match address.rsplit_once(':') {
-                Some((host, number)) => Self::new(Some(host.replace(['[', ']'], "")), number),
-                None => Self::new(instance.value("clientPortAddress"), address),
-            }
-        };
-        if let Some(port) = read(instance.config) {
-            return Some(port);
-        }
-
-        report("Client port not found in static config file. Looking in dynamic config file.");
-        let port = instance.value("dynamicConfigFile").and_then(|file| read(Path::new(&file)));
-        if port.is_none() {
-            report("Client port not found in the server configs");
-        }
-        port
+    fn new(address: ClientAddress, kind: PortKind) -> Self {
+        let host = address.host.unwrap_or_else(|| "localhost".to_owned());
+        Self { host, number: address.port, is_secure: kind == PortKind::Tls }
     }
 
     /// Returns the answer to `srvr`, if any program answers.
@@ -79,5 +55,54 @@ impl ClientPort {
         // The look-up of a name may still hang.
         runtime.shutdown_background();
         answer
+    }
+}
+
+/// Reports the steps in which Apache's script looks for the server's own line.
+fn report_search_in_lines(instance: &Instance<'_>, is_found: bool, report: fn(&str)) {
+    let Some(id) = instance.value("myid").and_then(|id| id.parse::<u64>().ok()) else {
+        report(
+            "myid could not be determined, will not able to locate clientPort in the server configs.",
+        );
+        return;
+    };
+
+    let is_in_static_file = is_found && instance.value(&format!("server.{id}")).is_some();
+    if !is_in_static_file {
+        report("Client port not found in static config file. Looking in dynamic config file.");
+    }
+    if !is_found {
+        report("Client port not found in the server configs");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zk_service::config::JvmFlags;
+
+    use super::*;
+
+    #[test]
+    #[allow(clippy::disallowed_methods, reason = "a test: writes a configuration")]
+    fn host_of_the_line_is_asked_unless_it_is_a_wildcard_next_to_the_keys() {
+        for (keys, in_line, host) in [
+            ("clientPort=5", "10.0.0.1:5", "10.0.0.1"),
+            ("clientPort=5", "0.0.0.0:5", "localhost"),
+            ("clientPort=5\nclientPortAddress=a", "5", "a"),
+            ("", "0.0.0.0:5", "0.0.0.0"),
+            ("", "5", "localhost"),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let home = dir.path();
+            let config = &home.join("zoo.cfg");
+            let text = format!("dataDir={}\n{keys}\nserver.1=a:1:2;{in_line}", home.display());
+            std::fs::write(config, &text).unwrap();
+            std::fs::write(home.join("myid"), "1").unwrap();
+
+            let flags = JvmFlags::default();
+            let instance = Instance { home, config, pid_file: home, output: home, flags };
+            let port = ClientPort::find(&instance, |_| {}).unwrap();
+            assert_eq!((&*port.host, port.number, port.is_secure), (host, 5, false), "{text}");
+        }
     }
 }

@@ -25,7 +25,7 @@ use super::doctor::{Doctor, parse_findings};
 use super::layout::find_config;
 use super::processes::{Process, find_servers};
 use super::servers::{is_trusted, read_settings};
-use super::zookeeper::{block_on, find_client_address};
+use super::zookeeper::{block_on, find_local_address};
 use super::{MAX_FILE_BYTES, list_store_lines, read_text};
 use crate::Failure;
 use crate::facts::Service::{self, Kafka, ZooKeeper};
@@ -147,15 +147,10 @@ impl Visible {
         let id =
             self.value("dataDir").and_then(|folder| read_text(&format!("{folder}/myid")).ok()?);
         let id = id.and_then(|id| id.parse().ok());
-        let named = self.settings.as_ref().and_then(|settings| find_client_address(settings, id));
-        let address = named.unwrap_or_else(|| "127.0.0.1:2181".into());
-        let Some((host, Ok(port))) =
-            address.rsplit_once(':').map(|(host, port)| (host, port.parse()))
-        else {
-            return ServerState::Silent;
-        };
+        let named = self.settings.as_ref().and_then(|settings| find_local_address(settings, id));
+        let (host, port) = named.unwrap_or_else(|| ("127.0.0.1".into(), 2181));
 
-        match block_on(Srvr::query(host, port, None, ANSWER_TIMEOUT)) {
+        match block_on(Srvr::query(&host, port, None, ANSWER_TIMEOUT)) {
             Some(Ok(Srvr { mode: Some(mode), .. })) if State::from_mode(&mode).is_serving() => {
                 ServerState::Serves(mode)
             }

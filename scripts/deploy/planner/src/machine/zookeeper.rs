@@ -8,6 +8,8 @@ use broker_common::config::keys;
 use broker_common::zk::json::{LeaderAndIsr, TopicAssignment};
 use broker_common::zk::protection::apply_login_and_tls;
 use broker_common::zk::{access, json, paths};
+use proto::host_port::join_host_port;
+use proto::quorum::{PortKind, find_client_address};
 use proto_client::four_letter::{self, Limits};
 use proto_client::zk_client::{ClientConfig, ZkClient};
 use proto_status::doctor::zookeeper::{READ_TIMEOUT, SESSION_TIMEOUT, open_session};
@@ -22,31 +24,28 @@ use crate::settings::{Settings, is_wildcard};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Returns the address of the port without TLS, for the server with this id.
-pub(super) fn find_client_address(settings: &Settings, id: Option<i64>) -> Option<String> {
-    let host = settings.get("clientPortAddress").unwrap_or_default();
-    let (host, port) = settings.get("clientPort").map(|port| (host, port)).or_else(|| {
-        let (_, address) = settings.get(&format!("server.{}", id?))?.split_once(';')?;
-        Some(address.rsplit_once(':').unwrap_or((host, address)))
-    })?;
+/// Returns the host and the port without TLS at which a machine reaches its server with this id.
+pub(super) fn find_local_address(settings: &Settings, id: Option<i64>) -> Option<(String, u16)> {
+    let entries = settings.0.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+    let address = find_client_address(entries, id, PortKind::Plain)?;
 
-    Some(format!("{}:{}", if is_wildcard(host) { "127.0.0.1" } else { host.trim() }, port.trim()))
+    let host = address.host.filter(|host| !is_wildcard(host));
+    Some((host.unwrap_or_else(|| "127.0.0.1".to_owned()), address.port))
 }
 
 impl Host {
     /// Returns the address of the port without TLS.
-    pub(super) fn zookeeper_address(&self) -> Option<String> {
+    pub(super) fn zookeeper_address(&self) -> Option<(String, u16)> {
         let server = &self.zookeeper.server;
-        find_client_address(&server.settings, server.stored_id)
+        find_local_address(&server.settings, server.stored_id)
     }
 
     /// Returns the answer to `srvr`.
     pub(super) fn ask_zookeeper(&self) -> Option<String> {
         self.zookeeper.process.as_ref()?;
-        let address = self.zookeeper_address()?;
-        let (host, port) = address.rsplit_once(':')?;
+        let (host, port) = self.zookeeper_address()?;
         let limits = Limits { step: ANSWER_TIMEOUT, answer_bytes: MAX_FILE_BYTES };
-        block_on(four_letter::send(host, port.parse().ok()?, None, "srvr", limits))?.ok()
+        block_on(four_letter::send(&host, port, None, "srvr", limits))?.ok()
     }
 
     /// Runs requests below the brokers' path, with the login of the environment.
@@ -54,7 +53,8 @@ impl Host {
         &self,
         work: impl AsyncFnOnce(&ZkClient) -> Option<T>,
     ) -> Option<T> {
-        let connect = self.zookeeper_address()? + self.kafka.server.settings.chroot();
+        let (host, port) = self.zookeeper_address()?;
+        let connect = join_host_port(&host, port) + self.kafka.server.settings.chroot();
         let mut config = ClientConfig::new(&connect, SESSION_TIMEOUT);
         apply_login_and_tls(&mut config, None).ok()?;
         block_on(async {
@@ -160,4 +160,23 @@ async fn read_partitions(client: &ZkClient) -> Option<Vec<Partition>> {
         partition.in_sync = widen(&state.isr);
     }
     Some(partitions)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn server_is_asked_where_it_listens() {
+        for (text, host) in [
+            ("clientPort=5", "127.0.0.1"),
+            ("clientPort=5\nclientPortAddress=[::]", "127.0.0.1"),
+            ("clientPort=5\nserver.1=a:1:2;10.0.0.1:5", "10.0.0.1"),
+            ("server.1=a:1:2;[0:0:0:0:0:0:0:0]:5", "127.0.0.1"),
+            ("server.1=a:1:2;5;6", "127.0.0.1"),
+        ] {
+            let settings = Settings::parse("zoo.cfg", text.as_bytes()).unwrap();
+            assert_eq!(find_local_address(&settings, Some(1)), Some((host.into(), 5)), "{text}");
+        }
+    }
 }

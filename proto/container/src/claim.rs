@@ -21,6 +21,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path};
 use std::process::ExitCode;
 
+use proto_runtime::process::proc::ProcessDir;
+use proto_runtime::process::runner::FIRST_PID;
 use rustix::fs::{
     AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat, chownat, fchown, fstat, mkdirat, openat,
     statat,
@@ -81,11 +83,7 @@ pub fn main() -> ExitCode {
 
 /// Fails if the program has run since process 1 started. Only root can remove the file that records a run.
 fn use_up_turn() -> io::Result<()> {
-    let status = fs::read("/proc/1/stat")?;
-    let status = String::from_utf8_lossy(&status);
-    let after_name = status.rsplit(')').next().unwrap_or_default();
-    let started = after_name.split_whitespace().nth(19);
-    let started = started.ok_or(io::ErrorKind::InvalidData)?;
+    let started = ProcessDir::of(FIRST_PID).stat()?.starttime;
     File::create_new(format!("/dev/shm/.folders-claimed-{started}")).map(drop)
 }
 

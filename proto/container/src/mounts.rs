@@ -1,7 +1,8 @@
 //! The mounts of a container, and how long the data on each lives.
-#![allow(clippy::disallowed_methods, reason = "reads the table of this process")]
 
 use std::path::Path;
+
+use proto_runtime::process::proc::{MountInfo, ProcessDir, parse_mounts};
 
 /// Folders that the images declare as volumes. An engine mounts an anonymous volume at each that has no other mount.
 const DECLARED: [&str; 5] = [
@@ -28,28 +29,26 @@ pub struct Mounts(Vec<(String, Storage)>);
 
 impl Mounts {
     pub fn read() -> Self {
-        Self::parse(&read_table())
+        Self::classify(&read_table(), is_declared)
     }
 
     /// Reads the mounts, and counts a volume without a name as anonymous even if the user has asked for it.
     pub fn read_by_names() -> Self {
-        Self::parse_with(&read_table(), |_| true)
+        Self::classify(&read_table(), |_| true)
     }
 
     /// Reads the format of `/proc/PID/mountinfo`. The root is left out.
     pub fn parse(table: &str) -> Self {
-        Self::parse_with(table, |point| DECLARED.contains(&point))
+        Self::classify(&parse_mounts(table), is_declared)
     }
 
-    fn parse_with(table: &str, may_be_anonymous: fn(&str) -> bool) -> Self {
-        let parse_line = |line: &str| {
-            let (mount, file_system) = line.split_once(" - ")?;
-            let mut fields = mount.split(' ').skip(3);
-            let source = fields.next()?;
-            let point = fields.next()?.replace("\\040", " ");
+    fn classify(table: &[MountInfo], may_be_anonymous: fn(&str) -> bool) -> Self {
+        let classify_mount = |mount: &MountInfo| {
+            let source = mount.root.as_str();
+            let point = mount.mount_point.to_string_lossy().replace("\\040", " ");
 
             // A bind folder on the host's tmpfs outlives the container.
-            let storage = if file_system.starts_with("tmpfs ") && source == "/" {
+            let storage = if mount.fs_type == "tmpfs" && source == "/" {
                 Storage::Memory
             } else if may_be_anonymous(&point) && is_anonymous(source) {
                 Storage::Anonymous
@@ -58,7 +57,7 @@ impl Mounts {
             };
             (point != "/").then_some((point, storage))
         };
-        Self(table.lines().filter_map(parse_line).collect())
+        Self(table.iter().filter_map(classify_mount).collect())
     }
 
     pub fn add(&mut self, point: &str, storage: Storage) {
@@ -91,9 +90,12 @@ impl Mounts {
     }
 }
 
-fn read_table() -> String {
-    let table = std::fs::read("/proc/self/mountinfo").unwrap_or_default();
-    String::from_utf8_lossy(&table).into_owned()
+fn read_table() -> Vec<MountInfo> {
+    ProcessDir::own().mounts().unwrap_or_default()
+}
+
+fn is_declared(point: &str) -> bool {
+    DECLARED.contains(&point)
 }
 
 /// Docker, podman and containerd name an anonymous volume with 64 hexadecimal digits.
@@ -114,7 +116,7 @@ mod tests {
         let table = format!(
             "4 1 8:1 /var/lib/docker/volumes/{name}/_data /home/appuser rw - ext4 /dev/sda1 rw"
         );
-        let mounts = Mounts::parse_with(&table, |_| true);
+        let mounts = Mounts::classify(&parse_mounts(&table), |_| true);
         assert_eq!(mounts.covering("/home/appuser/converted"), Some(Storage::Anonymous));
     }
 

@@ -1,12 +1,11 @@
 //! Finds the page of the other service on this machine. Each server binds an abstract Unix socket whose name has the port of
 //! its page. The system lists these names for all users, and drops one with its process. Nothing connects to the socket.
-#![allow(clippy::disallowed_methods, reason = "reads the list of sockets")]
 
-use std::fs::File;
-use std::io::{BufRead, BufReader};
 use std::net::Shutdown;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+use proto_runtime::process::proc::ProcessDir;
 
 const PREFIX: &str = "status-page/";
 /// The name of a socket has up to 107 bytes.
@@ -37,9 +36,9 @@ impl Address {
         format!("{PREFIX}{service}/{scheme}/{port}/{}", ports.join(","))
     }
 
-    /// Parses a line of `/proc/net/unix`.
-    fn parse(line: &str) -> Option<Self> {
-        let name = line.rsplit_once(" @")?.1.strip_prefix(PREFIX)?;
+    /// Parses the name of a socket, as the system lists it.
+    fn parse(listed: &str) -> Option<Self> {
+        let name = listed.strip_prefix('@')?.strip_prefix(PREFIX)?;
         let mut parts = name.split('/');
         let is_service = |name: &&str| matches!(*name, "ZooKeeper" | "Kafka");
         Some(Self {
@@ -60,9 +59,8 @@ impl Address {
 
     /// Returns the page of the other service that shares a client port with this one. Of several it has the lowest port.
     pub(super) fn find_neighbour(&self) -> Option<Self> {
-        let lines = BufReader::new(File::open("/proc/net/unix").ok()?).split(b'\n');
-        let lines = lines.map_while(Result::ok);
-        let pages = lines.filter_map(|line| Self::parse(&String::from_utf8_lossy(&line)));
+        let names = ProcessDir::own().unix_socket_names();
+        let pages = names.filter_map(|name| Self::parse(name.to_str()?));
         let is_neighbour = |other: &Self| {
             let mut ports = other.client_ports.iter();
             other.service != self.service && ports.any(|port| self.client_ports.contains(port))

@@ -15,9 +15,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
-use broker_storage::shard::{BOOT_ID, boot_id};
+use broker_storage::shard::boot_id;
 use nix::sys::statfs::{PROC_SUPER_MAGIC, statfs};
 use proto_client::zk_client::Credentials;
+use proto_runtime::process::proc::BOOT_ID;
 
 /// Kafka looks at directories only, so it never sees this one.
 const FILE: &str = ".zookeeper-session";

@@ -71,6 +71,6 @@ pub use shared::settings::{CleanerSettings, LogManagerSettings, ScrubSettings, S
 pub use shared::subscription::{Found, ReadItems, Round, Slot, Subscription};
 pub use shared::throttle::{Throttle, Throttles, Window};
 pub use sim::{SimShard, SimView};
-pub use startup::boot::{BOOT_ID, BootNotes, boot_id};
+pub use startup::boot::{BootNotes, boot_id};
 pub use startup::inventory::{DirFacts, Inventory, Mark, Survey};
 pub use upkeep::cleaner::CleanerMetrics;

@@ -1,10 +1,12 @@
 //! The metrics of the process itself, under the names that Prometheus' client libraries share. They are zero without
 //! `/proc`. What belongs to a JVM alone has no counterpart.
-#![allow(clippy::disallowed_methods, reason = "reads /proc")]
+
+use std::time::Duration;
 
 use nix::sys::resource::{Resource, getrlimit};
 
 use crate::metrics::telemetry::MetricFamily;
+use crate::process::proc::{self, ProcessDir, Stat, ticks_to_duration};
 
 /// Appends the `process_*` families.
 pub fn export_metrics(out: &mut Vec<MetricFamily>) {
@@ -20,22 +22,13 @@ pub struct DiskIo {
 
 /// `None` where the system does not show it.
 pub fn disk_io() -> Option<DiskIo> {
-    let text = std::fs::read_to_string("/proc/self/io").ok()?;
-    let of = |name: &str| {
-        let line = text.lines().find_map(|line| line.strip_prefix(name))?;
-        line.trim().parse().ok()
-    };
-    Some(DiskIo { read: of("read_bytes:")?, written: of("write_bytes:")? })
+    let io = ProcessDir::own().io().ok()?;
+    Some(DiskIo { read: io.read_bytes, written: io.write_bytes })
 }
 
-fn resident_bytes() -> f64 {
-    let text = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let kb: f64 = text
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next())
-        .and_then(|kb| kb.parse().ok())
-        .unwrap_or(0.0);
-    kb * 1024.0
+fn resident_bytes() -> u64 {
+    let status = ProcessDir::own().status().ok();
+    status.and_then(|status| status.vmrss).unwrap_or(0) * 1024
 }
 
 /// Resources that this process uses.
@@ -67,53 +60,37 @@ impl Usage {
             ("process_open_fds", "Number of open file descriptors.", self.open_files as f64),
             ("process_max_fds", "Maximum number of open file descriptors.", self.max_files as f64),
             ("process_virtual_memory_bytes", "Virtual memory size in bytes.", self.virtual_bytes),
-            ("process_resident_memory_bytes", "Resident memory size in bytes.", resident_bytes()),
+            (
+                "process_resident_memory_bytes",
+                "Resident memory size in bytes.",
+                resident_bytes() as f64,
+            ),
         ] {
             out.push(MetricFamily::gauge(name, help, value));
         }
     }
 
+    #[allow(clippy::cast_precision_loss, reason = "Prometheus knows only doubles")]
     pub fn read() -> Self {
-        let text = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-        let fields = split_stat(&text);
-        let field = |at| field_number(&fields, at);
-        let system = std::fs::read_to_string("/proc/stat").unwrap_or_default();
-        let boot = system
-            .lines()
-            .find_map(|line| line.strip_prefix("btime ")?.trim().parse().ok())
-            .unwrap_or(0.0);
+        let own = ProcessDir::own();
+        let stat = own.stat().ok();
+        let since_boot = ticks_to_duration(stat.as_ref().map_or(0, |stat| stat.starttime));
+        let started = proc::boot_time().unwrap_or_default() + since_boot;
 
         Self {
-            cpu_seconds: cpu_seconds(&fields),
-            virtual_bytes: field(20),
-            started: boot + field(19) / ticks_per_second(),
-            open_files: std::fs::read_dir("/proc/self/fd").map_or(0, Iterator::count),
+            cpu_seconds: stat.as_ref().map_or(0.0, cpu_seconds),
+            virtual_bytes: stat.map_or(0.0, |stat| stat.vsize as f64),
+            started: started.as_secs_f64(),
+            open_files: own.count_open_files().unwrap_or(0),
             max_files: getrlimit(Resource::RLIMIT_NOFILE)
                 .map_or(0, |(soft, _)| usize::try_from(soft).unwrap_or(usize::MAX)),
         }
     }
 }
 
-/// The fields of a `stat` below `/proc` behind the name, which may have blanks: the state is the first.
-fn split_stat(stat: &str) -> Vec<&str> {
-    let behind_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
-    behind_name.split_whitespace().collect()
-}
-
-fn field_number(fields: &[&str], at: usize) -> f64 {
-    let field = fields.get(at).and_then(|field| field.parse().ok());
-    field.unwrap_or(0.0)
-}
-
-fn cpu_seconds(fields: &[&str]) -> f64 {
-    (field_number(fields, 11) + field_number(fields, 12)) / ticks_per_second()
-}
-
-fn ticks_per_second() -> f64 {
-    let ticks = nix::unistd::sysconf(nix::unistd::SysconfVar::CLK_TCK);
-    #[allow(clippy::cast_precision_loss, reason = "100 on every Linux")]
-    let ticks = ticks.ok().flatten().unwrap_or(100) as f64;
-    ticks
+fn cpu_seconds(stat: &Stat) -> f64 {
+    // `as_secs_f64` adds a rounded fraction, so 1.14 s would be printed with 16 digits.
+    ticks_to_duration(stat.utime + stat.stime).div_duration_f64(Duration::from_secs(1))
 }
 
 /// A thread of this process at this moment.
@@ -130,25 +107,21 @@ pub struct Thread {
 
 /// All threads, oldest first.
 pub fn threads() -> Vec<Thread> {
-    let tasks = std::fs::read_dir("/proc/self/task").into_iter().flatten();
-    let ids = tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok());
-    let mut threads: Vec<Thread> = ids.filter_map(read_thread).collect();
+    let folders = ProcessDir::own().threads().into_iter().flatten();
+    let mut threads = Vec::from_iter(folders.filter_map(|(id, folder)| read_thread(id, &folder)));
     threads.sort_by_key(|thread| thread.id);
     threads
 }
 
 /// `None` when it has ended.
-fn read_thread(id: u64) -> Option<Thread> {
-    let read = |file: &str| std::fs::read_to_string(format!("/proc/self/task/{id}/{file}"));
-    let stat = read("stat").ok()?;
-    let fields = split_stat(&stat);
-    let waits_in = read("wchan").ok().filter(|name| !name.is_empty() && name != "0");
+fn read_thread(id: u32, folder: &ProcessDir) -> Option<Thread> {
+    let stat = folder.stat().ok()?;
     Some(Thread {
-        id,
-        name: read("comm").ok()?.trim_end().to_owned(),
-        cpu_seconds: cpu_seconds(&fields),
-        state: fields.first()?.chars().next()?,
-        waits_in,
+        id: id.into(),
+        name: stat.comm.trim_end().to_owned(),
+        cpu_seconds: cpu_seconds(&stat),
+        state: stat.state,
+        waits_in: folder.wait_channel(),
     })
 }
 

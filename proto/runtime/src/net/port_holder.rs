@@ -1,11 +1,10 @@
 //! Process that listens on a port, as far as `/proc` shows it to this user.
-#![allow(clippy::disallowed_methods, reason = "reads /proc")]
 
 use std::fmt;
-use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::process::proc::{self, ProcessDir, TcpState};
 use crate::process::runner::is_needed_by_container;
 
 /// The process that has a port. Doctors send it to each other as its text: `process 123 (java)`.
@@ -47,17 +46,17 @@ impl From<String> for Holder {
 
 /// Returns the process that listens on the port.
 pub fn find_holder(port: u16) -> Option<Holder> {
-    process_of(&listener_inode(port)?)
+    process_of(listener_inode(port)?)
 }
 
 /// The part of a message that follows "the port is taken": the process that listens there, or whose connection uses the
 /// port. Empty if neither is known.
 pub fn describe(port: u16) -> String {
     if let Some(inode) = listener_inode(port) {
-        return process_of(&inode).map_or_else(String::new, |who| format!(" ({who})"));
+        return process_of(inode).map_or_else(String::new, |who| format!(" ({who})"));
     }
-    let connected = inode_in_tables(port, |state| state != LISTENS);
-    let who = connected.and_then(|inode| process_of(&inode));
+    let connected = find_inode(port, |state| *state != TcpState::Listen);
+    let who = connected.and_then(process_of);
     who.map_or_else(String::new, |who| {
         format!(
             " (no program listens there, but a connection of {who} comes from it: keep the port out of \
@@ -68,7 +67,7 @@ pub fn describe(port: u16) -> String {
 
 /// Whether a message may advise to stop the process that listens on the port. A container ends with its command.
 pub fn may_be_stopped(port: u16) -> bool {
-    let holder = listener_inode(port).and_then(|inode| pid_of(&inode));
+    let holder = listener_inode(port).and_then(pid_of);
     !holder.is_some_and(is_needed_by_container)
 }
 
@@ -77,51 +76,31 @@ pub fn is_listened(port: u16) -> bool {
     listener_inode(port).is_some()
 }
 
-/// The state of a socket that listens, as the kernel's tables write it.
-const LISTENS: &str = "0A";
-
-fn listener_inode(port: u16) -> Option<String> {
-    inode_in_tables(port, |state| state == LISTENS)
+fn listener_inode(port: u16) -> Option<u64> {
+    find_inode(port, |state| *state == TcpState::Listen)
 }
 
-fn inode_in_tables(port: u16, state: impl Fn(&str) -> bool) -> Option<String> {
-    ["/proc/net/tcp", "/proc/net/tcp6"]
-        .into_iter()
-        .find_map(|table| find_inode(&std::fs::read_to_string(table).ok()?, port, &state))
+/// Returns the inode of a socket of the port in a wanted state. A socket that no process has open has no inode.
+fn find_inode(port: u16, is_wanted: impl Fn(&TcpState) -> bool) -> Option<u64> {
+    let mut sockets = ProcessDir::own().tcp_sockets().filter(|socket| socket.inode != 0);
+    let found =
+        sockets.find(|socket| socket.local_address.port() == port && is_wanted(&socket.state));
+    found.map(|socket| socket.inode)
 }
 
-fn process_of(inode: &str) -> Option<Holder> {
+fn process_of(inode: u64) -> Option<Holder> {
     let pid = pid_of(inode)?;
-    let name = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-    Some(Holder::Process { pid, name: name.trim().to_owned() })
+    let name = ProcessDir::of(pid).name().unwrap_or_default();
+    Some(Holder::Process { pid, name })
 }
 
-fn pid_of(inode: &str) -> Option<u32> {
+fn pid_of(inode: u64) -> Option<u32> {
     let link = format!("socket:[{inode}]");
-    let processes = std::fs::read_dir("/proc").ok()?.flatten();
-    let pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    for pid in pids {
-        let folder = Path::new("/proc").join(pid.to_string());
-        let Ok(files) = std::fs::read_dir(folder.join("fd")) else {
-            continue;
-        };
-        let links = files.flatten().filter_map(|f| std::fs::read_link(f.path()).ok());
-        if links.into_iter().any(|to| to.as_os_str() == link.as_str()) {
-            return Some(pid);
-        }
-    }
-    None
-}
-
-/// The inode of a socket of the port in a wanted state. A socket that no process has open has no inode.
-fn find_inode(table: &str, port: u16, wanted: impl Fn(&str) -> bool) -> Option<String> {
-    table.lines().skip(1).find_map(|line| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let (_, local) = fields.get(1)?.rsplit_once(':')?;
-        let inode = *fields.get(9)?;
-        let found = u16::from_str_radix(local, 16) == Ok(port) && wanted(fields[3]) && inode != "0";
-        found.then(|| inode.to_owned())
-    })
+    let has_socket = |pid: &u32| {
+        let mut files = ProcessDir::of(*pid).open_files().into_iter().flatten();
+        files.any(|target| target.as_os_str() == link.as_str())
+    };
+    proc::list_pids().ok()?.find(has_socket)
 }
 
 #[cfg(test)]

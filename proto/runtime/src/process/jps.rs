@@ -11,6 +11,8 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::libc;
 use nix::unistd::{SysconfVar, Uid, User, sysconf};
 
+use super::proc::ProcessDir;
+
 /// A JVM's own are longer.
 const MAX_ENTRY_BYTES: u64 = 16 << 10;
 
@@ -74,7 +76,7 @@ fn remove_stale(folder: &Path) {
             .is_ok_and(|found| found.is_file() && found.len() <= MAX_ENTRY_BYTES);
         let name = path.file_name().and_then(|name| name.to_str());
         let pid = name.and_then(|name| name.parse::<u32>().ok());
-        let runs = |pid| Path::new("/proc").join(u32::to_string(&pid)).exists();
+        let runs = |pid| ProcessDir::of(pid).path().exists();
         if !is_short || pid.is_none_or(runs) {
             continue;
         }

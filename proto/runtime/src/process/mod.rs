@@ -11,6 +11,7 @@ pub mod jps;
 pub mod limits;
 pub mod memory;
 pub mod pause;
+pub mod proc;
 pub mod progress;
 pub mod runner;
 pub mod signals;

@@ -1,10 +1,10 @@
 //! The way in which a server is run, and the advice that depends on it. The doctor, the status page and the log share it.
-#![allow(clippy::disallowed_methods, reason = "reads /proc and systemd's folders")]
 
-use std::fs;
 use std::path::Path;
 
 use proto::escape::name_or;
+
+use super::proc::{ProcessCGroup, ProcessDir, ROOT};
 
 /// Process id of the first process of a container.
 pub const FIRST_PID: u32 = 1;
@@ -51,7 +51,7 @@ pub enum Runner {
 
 impl Runner {
     pub fn of_process(pid: u32) -> Self {
-        Self::read(Path::new("/proc"), pid)
+        Self::read(Path::new(ROOT), pid)
     }
 
     pub fn of_this_process() -> Self {
@@ -62,11 +62,12 @@ impl Runner {
         if is_container_command(proc, pid) {
             return Self::Container;
         }
-        let own = format!("SYSTEMD_EXEC_PID={pid}");
-        let variables = read_file(proc, pid, "environ");
-        let is_main_process = variables.split('\0').any(|pair| pair == own);
-        find_unit(&read_file(proc, pid, "cgroup"), is_main_process)
-            .map_or(Self::Script, Self::Systemd)
+
+        let process = ProcessDir::below(proc, pid);
+        let own = ("SYSTEMD_EXEC_PID".to_owned(), pid.to_string());
+        let is_main_process = process.environment().is_ok_and(|variables| variables.contains(&own));
+        let groups = process.cgroups().unwrap_or_default();
+        find_unit(&groups, is_main_process).map_or(Self::Script, Self::Systemd)
     }
 
     /// Returns the probable runner of a stopped server. The running servers show it, those of the same service best.
@@ -145,7 +146,7 @@ impl Runner {
 
 /// Whether the end of a process is that of the container in which this process runs.
 pub fn is_needed_by_container(pid: u32) -> bool {
-    is_container_command(Path::new("/proc"), pid)
+    is_container_command(Path::new(ROOT), pid)
 }
 
 /// An init or a shell may be in front of the command, and shares its output. A daemon has a file of its own instead.
@@ -154,44 +155,47 @@ fn is_container_command(proc: &Path, pid: u32) -> bool {
         return true;
     }
 
-    let output = |pid: u32| fs::read_link(proc.join(format!("{pid}/fd/1"))).ok();
-    let Some(own) = output(pid) else {
+    let process = ProcessDir::below(proc, pid);
+    let first_process = ProcessDir::below(proc, FIRST_PID);
+    let Ok(own) = process.read_link("fd/1") else {
         return false;
     };
 
-    match output(FIRST_PID) {
+    match first_process.read_link("fd/1").ok() {
         // The first process of a machine writes to a device.
         Some(first) => first == own && (!own.starts_with("/dev") || own.starts_with("/dev/pts")),
         // The first process is another user's.
         None => {
-            let is_child = read_file(proc, pid, "status").contains("\nPPid:\t1\n");
-            let first = read_file(proc, FIRST_PID, "comm");
-            is_child && own.is_relative() && CONTAINER_INITS.contains(&first.trim())
+            let is_child =
+                process.status().is_ok_and(|status| u32::try_from(status.ppid) == Ok(FIRST_PID));
+            let first = first_process.name().unwrap_or_default();
+            is_child && own.is_relative() && CONTAINER_INITS.contains(&first.as_str())
         }
     }
 }
 
 /// A server that a shell has started may be in the unit of `ssh` or `cron`, so a unit counts only for its main process, or
 /// with the name of a service.
-fn find_unit(cgroups: &str, is_main_process: bool) -> Option<String> {
-    let paths = cgroups.lines().filter(|line| line.contains(":/system.slice/"));
-    let mut units = paths.filter_map(|line| line.rsplit('/').next()?.strip_suffix(".service"));
+fn find_unit(groups: &[ProcessCGroup], is_main_process: bool) -> Option<String> {
+    let paths = groups.iter().filter_map(|group| group.pathname.strip_prefix("/system.slice/"));
+    let mut units = paths.filter_map(|path| path.rsplit('/').next()?.strip_suffix(".service"));
     let is_named = |unit: &str| Service::ALL.iter().any(|one| unit.contains(one.unit()));
     units.find(|unit| is_main_process || is_named(unit)).map(str::to_owned)
 }
 
-fn read_file(proc: &Path, pid: u32, name: &str) -> String {
-    let bytes = fs::read(proc.join(format!("{pid}/{name}"))).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::disallowed_methods, reason = "writes a substitute for /proc")]
+
+    use std::fs;
+
     use super::*;
+    use crate::process::proc::parse_cgroups;
 
     #[test]
     fn unit_of_a_login_is_not_that_of_the_server() {
-        let unit = |path: &str, is_main| find_unit(&format!("0::{path}\n"), is_main);
+        let unit =
+            |path: &str, is_main| find_unit(&parse_cgroups(&format!("0::{path}\n")), is_main);
         assert_eq!(unit("/system.slice/kafka.service", false).unwrap(), "kafka");
         assert_eq!(unit("/system.slice/queue.service", true).unwrap(), "queue");
         assert_eq!(unit("/system.slice/ssh.service", false), None);
@@ -218,7 +222,8 @@ mod tests {
                 }
             }
             fs::write(proc.join("1/comm"), format!("{first}\n")).unwrap();
-            fs::write(proc.join("7/status"), "Pid:\t7\nPPid:\t1\n").unwrap();
+            let status = "Name:\ta\nState:\tS\nPid:\t7\nPPid:\t1\nUid:\t0 0 0 0\nGid:\t0 0 0 0\nThreads:\t1\n";
+            fs::write(proc.join("7/status"), status).unwrap();
             assert_eq!(Runner::read(proc, 7), runner, "{first} {output}");
             assert_eq!(Runner::read(proc, 1), Runner::Container);
         }

@@ -1,6 +1,6 @@
 //! Signals that end a daemon in good order, as they end a JVM: SIGTERM, SIGINT, SIGHUP. One that was ignored at the
 //! start stays ignored: shells start background commands with SIGINT ignored, and `nohup` does the same with SIGHUP.
-#![allow(clippy::disallowed_methods, reason = "reads /proc, starts a thread, ends the process")]
+#![allow(clippy::disallowed_methods, reason = "starts a thread, ends the process")]
 
 use std::future::Future;
 use std::io;
@@ -11,6 +11,8 @@ use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
+
+use super::proc::ProcessDir;
 
 /// Waits for the signal to stop.
 #[derive(Debug)]
@@ -24,8 +26,7 @@ pub struct StopSignals {
 impl StopSignals {
     /// Begins to listen; from here on these signals no longer kill the process.
     pub fn listen() -> io::Result<Self> {
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let ignored = ignored_signals(&status);
+        let ignored = ignored_signals(&ProcessDir::own());
         let listen = |number: i32| match ignored & 1 << (number - 1) {
             0 => signal(SignalKind::from_raw(number)).map(Some),
             _ => Ok(None),
@@ -126,9 +127,8 @@ async fn wait_for_signal(signal: &mut Option<Signal>) {
 }
 
 /// The set of ignored signals in `/proc/PID/status`, a bit each; none where the system does not show it.
-fn ignored_signals(status: &str) -> u64 {
-    let set = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    set.and_then(|set| u64::from_str_radix(set.trim(), 16).ok()).unwrap_or(0)
+fn ignored_signals(process: &ProcessDir) -> u64 {
+    process.status().map_or(0, |status| status.sigign)
 }
 
 #[cfg(test)]
@@ -137,8 +137,14 @@ mod tests {
 
     #[test]
     fn ignored_signals_are_read_from_the_status() {
-        let status = "Name:\tzk-server\nSigBlk:\t0000000000000000\nSigIgn:\t0000000000001006\n";
-        assert_eq!(ignored_signals(status), 1 << (SIGINT - 1) | 1 << 2 | 1 << 12);
-        assert_eq!(ignored_signals(""), 0);
+        let root = tempfile::tempdir().unwrap();
+        let process = ProcessDir::below(root.path(), 7);
+        assert_eq!(ignored_signals(&process), 0);
+
+        let status = "Name:\tzk-server\nState:\tS\nPid:\t7\nPPid:\t1\nUid:\t0 0 0 0\nGid:\t0 0 0 0\nThreads:\t1\n\
+                      SigBlk:\t0000000000000000\nSigIgn:\t0000000000001006\n";
+        std::fs::create_dir(process.path()).unwrap();
+        std::fs::write(process.join("status"), status).unwrap();
+        assert_eq!(ignored_signals(&process), 1 << (SIGINT - 1) | 1 << 2 | 1 << 12);
     }
 }

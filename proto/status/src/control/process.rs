@@ -1,17 +1,18 @@
 //! The servers that a script may signal. A server counts even if its configuration file is gone or unreadable.
 
-use std::fs;
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, Uid, User};
+use proto_runtime::process::proc::ProcessDir;
 use proto_runtime::process::runner::Service;
 
 use super::{AWAIT_ADDRESSES, OPTION};
 use crate::tool::Kind;
 use crate::tool::config_file::read_properties;
-use crate::tool::process::{Invocation, ServerArguments, all_pids, identity, read_file};
+use crate::tool::process::{Invocation, ServerArguments, all_pids, identity};
 
 /// The folders with Apache's jars in an installation. The second is that of Confluent's layout.
 const JAR_FOLDERS: [&str; 2] = ["libs", "share/java/kafka"];
@@ -65,17 +66,16 @@ impl RunningServer {
         };
 
         // A process in a container has a second number there, and its paths mean other files.
-        let status = read_file(pid, "status");
-        let numbers = status_field(&status, "NSpid:").unwrap_or_default();
-        if arguments.kind != kind || numbers.split_whitespace().count() > 1 {
+        let numbers = ProcessDir::of(pid).status().ok().and_then(|status| status.nspid);
+        if arguments.kind != kind || numbers.is_some_and(|numbers| numbers.len() > 1) {
             return None;
         }
 
         Some(Self { pid, invocation, arguments })
     }
 
-    fn folder(&self) -> PathBuf {
-        PathBuf::from(format!("/proc/{}", self.pid))
+    fn folder(&self) -> ProcessDir {
+        ProcessDir::of(self.pid)
     }
 
     /// Returns a path of the command line in a form that this process can open.
@@ -105,7 +105,7 @@ impl RunningServer {
         };
         let network = self.folder().join("ns/net");
         is_same_file(&seen_by_server, file)
-            && is_same_file(&network, Path::new("/proc/self/ns/net"))
+            && is_same_file(&network, &ProcessDir::own().join("ns/net"))
     }
 
     /// Whether the server runs `program`, or Apache's jars of the installation in `home`.
@@ -124,7 +124,7 @@ impl RunningServer {
 
     fn program(&self) -> Option<PathBuf> {
         // The link of another user's process is hidden.
-        let Ok(target) = fs::read_link(self.folder().join("exe")) else {
+        let Ok(target) = self.folder().read_link("exe") else {
             return Path::new(self.invocation.words().first()?).canonicalize().ok();
         };
 
@@ -141,9 +141,8 @@ impl RunningServer {
             return Some(pair[1].to_owned());
         }
 
-        let variables = read_file(self.pid, "environ");
-        let value = variables.split('\0').find_map(|pair| pair.strip_prefix("CLASSPATH="));
-        value.map(str::to_owned)
+        let mut variables = self.folder().environment().ok()?.into_iter();
+        variables.find(|(name, _)| name == "CLASSPATH").map(|(_, value)| value)
     }
 
     pub(super) fn broker_id(&self) -> Option<String> {
@@ -177,20 +176,16 @@ impl RunningServer {
 
     /// Whether all threads have ended, so that the ports and locks are free. The parent may not have noticed that yet.
     pub fn has_ended(&self) -> bool {
-        let status = read_file(self.pid, "status");
-        let Some(state) = status_field(&status, "State:") else {
-            return true;
-        };
-        state.starts_with('Z') && status_field(&status, "Threads:") == Some("1")
+        match self.folder().status() {
+            Ok(status) => status.state.starts_with('Z') && status.threads == 1,
+            // A file of an unknown form still shows that the process exists.
+            Err(error) => error.kind() != ErrorKind::InvalidData,
+        }
     }
 
     pub fn owner(&self) -> String {
-        owner_of(&self.folder()).unwrap_or_else(|| "another user".to_owned())
+        owner_of(self.folder().path()).unwrap_or_else(|| "another user".to_owned())
     }
-}
-
-fn status_field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
-    status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim)
 }
 
 /// Whether both paths lead to one existing file.

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use proto_runtime::eprintln;
+use proto_runtime::process::proc::ProcessDir;
 use proto_runtime::process::runner::Service;
 
 use super::process::is_same_file;
 use crate::tool::deployment;
-use crate::tool::process::read_file;
 
 /// A unit that `deploy.sh` has started.
 #[derive(Debug)]
@@ -77,8 +77,8 @@ pub fn unit_of_main_process(pid: u32) -> Option<String> {
 }
 
 fn enclosing_unit(pid: u32) -> Option<String> {
-    let groups = read_file(pid, "cgroup");
-    let mut parts = groups.lines().flat_map(|line| line.rsplit('/'));
+    let groups = ProcessDir::of(pid).cgroups().ok()?;
+    let mut parts = groups.iter().flat_map(|group| group.pathname.rsplit('/'));
     parts.find_map(|part| part.strip_suffix(".service")).map(str::to_owned)
 }
 

@@ -8,13 +8,11 @@ use std::path::Path;
 use std::process::Command;
 
 use proto::quorum::PortKind;
+use proto_runtime::process::proc::{ProcessDir, TcpState};
 
 use super::facts::ConfigFile;
-use crate::tool::process::read_file;
 
 const DEFAULT_MAX_CLIENT_CONNECTIONS: i64 = 60;
-/// The state of a connected socket in the kernel's tables.
-const ESTABLISHED: &str = "01";
 /// The flags of a Raspberry Pi's firmware.
 const THROTTLED_FILE: &str = "sys/devices/platform/soc/soc:firmware/get_throttled";
 /// The flags for a voltage that is too low now, and for one that was too low since the kernel last cleared the flag.
@@ -34,35 +32,15 @@ pub(super) fn find_limited_clients(
     let addresses = [PortKind::Plain, PortKind::Tls].map(|kind| file.client_address(own_id, kind));
     let ports = Vec::from_iter(addresses.iter().flatten().map(|address| address.port));
 
-    let table = read_file(pid, "net/tcp") + &read_file(pid, "net/tcp6");
     let mut counts = BTreeMap::new();
-    for (local, client) in table.lines().filter_map(|line| parse_connection(line, &ports)) {
-        *counts.entry((client, local)).or_insert(0) += 1;
+    for socket in ProcessDir::of(pid).tcp_sockets() {
+        if socket.state == TcpState::Established && ports.contains(&socket.local_address.port()) {
+            let client = socket.remote_address.ip().to_canonical();
+            *counts.entry((client, socket.local_address)).or_insert(0) += 1;
+        }
     }
     counts.retain(|_, count| *count >= limit);
     counts.into_keys().map(|(client, _)| (client, limit)).collect()
-}
-
-/// Returns the local end and the client of a connection to one of these ports.
-fn parse_connection<'a>(line: &'a str, ports: &[u16]) -> Option<(&'a str, IpAddr)> {
-    let mut fields = line.split_whitespace();
-    let local = fields.nth(1)?;
-    let (remote, _) = fields.next()?.split_once(':')?;
-    let port = u16::from_str_radix(local.split_once(':')?.1, 16).ok()?;
-    if fields.next()? != ESTABLISHED || !ports.contains(&port) {
-        return None;
-    }
-
-    // The kernel prints words of 32 bits in the machine's order.
-    let mut bytes = Vec::new();
-    for at in (0..remote.len()).step_by(8) {
-        bytes.extend(u32::from_str_radix(remote.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
-    }
-    let client = match <[u8; 4]>::try_from(&bytes[..]) {
-        Ok(short) => IpAddr::from(short),
-        Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_canonical(),
-    };
-    Some((local, client))
 }
 
 /// Of `total` processes that were killed for memory, returns the number of servers, and that of unknown programs.

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use proto::host_port::{HostPort, is_wildcard, strip_brackets};
 use proto_runtime::net::port_holder::{self, Holder};
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::process::proc::{self, ProcessDir};
 use proto_runtime::process::runner::{Runner, Service};
 use proto_security::notes::{FAILED_LOGINS, KEPT_CERTIFICATES};
 use proto_security::secrets::{HIDDEN, shown_value};
@@ -225,9 +226,8 @@ fn report_missing_folder(file: &ConfigFile, folder: &Path) -> Option<Report> {
     }
 
     let name = folder.to_str().filter(|name| !name.contains(HIDDEN) && !name.contains("${"))?;
-    let seen_by_server =
-        format!("/proc/{}/root{}", server.pid, server.folder?.join(folder).display());
-    let is_missing = !Path::new(&seen_by_server).try_exists().ok()?;
+    let seen_by_server = ProcessDir::of(server.pid).resolve_in_root(&server.folder?.join(folder));
+    let is_missing = !seen_by_server.try_exists().ok()?;
 
     // A server that still waits for its address has not opened a folder.
     let is_data = |path: PathBuf| {
@@ -241,8 +241,7 @@ fn report_missing_folder(file: &ConfigFile, folder: &Path) -> Option<Report> {
 }
 
 fn open_files(pid: u32) -> impl Iterator<Item = PathBuf> {
-    let open = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    open.filter_map(|entry| std::fs::read_link(entry.path()).ok())
+    ProcessDir::of(pid).open_files().into_iter().flatten()
 }
 
 /// Adds the Java options of a running ZooKeeper server that checks read. Lines of the file count more.
@@ -316,14 +315,13 @@ fn locked_folders(pid: u32) -> BTreeSet<PathBuf> {
 }
 
 fn describe_server(server: &ServerProcess) -> Server {
-    let folder = PathBuf::from(format!("/proc/{}", server.pid));
+    let process = ProcessDir::of(server.pid);
     let runner = Runner::of_process(server.pid);
     Server {
         name: server.name.clone(),
         pid: server.pid,
-        swapped_kb: read_number_after(&folder.join("status"), "VmSwap:").unwrap_or(0),
-        open_file_limit: read_number_after(&folder.join("limits"), "Max open files")
-            .unwrap_or(u64::MAX),
+        swapped_kb: process.status().ok().and_then(|status| status.vmswap).unwrap_or(0),
+        open_file_limit: process.open_file_limit().unwrap_or(u64::MAX),
         is_replaced: server.name != "java"
             && server.program.to_string_lossy().ends_with(" (deleted)"),
         is_container: runner == Runner::Container,
@@ -345,13 +343,6 @@ fn changed_ahead_ms(folder: &Path) -> Option<i64> {
     let entries = std::fs::read_dir(folder).ok()?.flatten().take(MAX_COMPARED_FILES);
     let newest = entries.filter_map(|entry| Some(entry.metadata().ok()?.mtime())).max()?;
     Some(newest.saturating_mul(1000).saturating_sub(now_ms()))
-}
-
-/// The first number behind the name of a line.
-fn read_number_after(path: &Path, name: &str) -> Option<u64> {
-    let text = std::fs::read_to_string(path).ok()?;
-    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
-    line.split_whitespace().next()?.parse().ok()
 }
 
 /// Ports of a server that does not run, where others listen.
@@ -468,7 +459,7 @@ fn disk_errors(root: &Path) -> Vec<(String, u64)> {
 }
 
 fn oom_kills(root: &Path) -> u64 {
-    read_number_after(&root.join("proc/vmstat"), "oom_kill ").unwrap_or(0)
+    proc::count_oom_kills(&root.join("proc")).unwrap_or(0)
 }
 
 #[cfg(test)]

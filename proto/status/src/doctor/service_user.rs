@@ -6,6 +6,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use proto_runtime::process::proc::ProcessDir;
+
 use super::certificates::Stores;
 use super::facts::{ConfigFile, Unreadable};
 use crate::tool::process::ServerProcess;
@@ -23,15 +25,17 @@ impl ServiceUser {
     pub(super) fn find(file: &ConfigFile, server: Option<&ServerProcess>) -> Option<Self> {
         let owner = || Some(Path::new(&file.data_folders().first()?.1).metadata().ok()?.uid());
         let id = server.map(|server| server.user).or_else(owner)?;
+        let of_user = describe_user("-G", id).unwrap_or_default();
+        let mut groups: Vec<u32> = of_user.split_whitespace().flat_map(str::parse).collect();
+
         // A unit may add groups to those of the user.
-        let status = server
-            .and_then(|one| std::fs::read_to_string(format!("/proc/{}/status", one.pid)).ok());
-        let lines = status.iter().flat_map(|text| text.lines());
-        let of_process =
-            lines.filter_map(|line| line.strip_prefix("Gid:").or(line.strip_prefix("Groups:")));
-        let of_user = describe_user("-G", id);
-        let words = of_process.chain(of_user.as_deref()).flat_map(str::split_whitespace);
-        Some(Self { id, groups: words.filter_map(|word| word.parse().ok()).collect() })
+        if let Some(server) = server
+            && let Ok(status) = ProcessDir::of(server.pid).status()
+        {
+            groups.extend([status.rgid, status.egid, status.sgid, status.fgid]);
+            groups.extend(status.groups);
+        }
+        Some(Self { id, groups })
     }
 
     /// Whether this user may have files and variables that the doctor cannot read.

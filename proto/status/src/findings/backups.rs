@@ -4,6 +4,7 @@ use std::fs;
 
 use proto_runtime::format::text::format_duration;
 use proto_runtime::process::clock::now_ms;
+use proto_runtime::process::proc;
 use serde::{Deserialize, Serialize};
 
 use super::{Finding, Level, Rule};
@@ -30,8 +31,7 @@ impl LastBackup {
         let text = fs::read_to_string(TIMES_FILE).ok()?;
         let times_ms = Vec::from_iter(text.lines().filter_map(parse_seconds));
 
-        let uptime = fs::read_to_string("/proc/uptime").unwrap_or_default();
-        let uptime_ms = uptime.split('.').next().and_then(parse_seconds);
+        let uptime_ms = proc::uptime().ok().and_then(|uptime| uptime.as_millis().try_into().ok());
         Self::assess(&times_ms, now_ms(), uptime_ms.unwrap_or(i64::MAX))
     }
 

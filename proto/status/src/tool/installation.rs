@@ -6,9 +6,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use proto_runtime::process::console::env_var;
+use proto_runtime::process::proc::ProcessDir;
 use proto_runtime::process::runner::Service;
 
-use super::process::{ServerProcess, user_of};
+use super::process::ServerProcess;
 use super::{ConfigFile, Kind, deployment};
 
 /// The file that the entry point of the broker's image writes at each start.
@@ -42,7 +43,7 @@ impl Installation {
         };
         let of_logs = home.join("logs").metadata().ok().map(|logs| logs.uid());
         let own = rustix::process::geteuid().as_raw();
-        [Some(0), Some(own), user_of(1), of_logs].contains(&Some(server.user))
+        [Some(0), Some(own), ProcessDir::of(1).owner().ok(), of_logs].contains(&Some(server.user))
     }
 
     /// Returns the files of this installation's running servers. For a service that does not run, it returns the file that

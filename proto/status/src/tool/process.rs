@@ -1,9 +1,10 @@
 //! The servers that run on this machine, as `/proc` shows them: their files, arguments and environments.
-#![allow(clippy::disallowed_methods, reason = "reads /proc")]
 
-use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use proto_runtime::process::proc::{self, ProcessDir};
 
 use super::Kind;
 
@@ -45,21 +46,22 @@ impl CommandLine {
 #[derive(Debug)]
 pub struct Invocation {
     pub name: String,
-    line: String,
+    words: Vec<String>,
 }
 
 impl Invocation {
     pub fn read(pid: u32) -> Option<Self> {
-        let name = read_file(pid, "comm").trim().to_owned();
+        let process = ProcessDir::of(pid);
+        let name = process.name().ok()?;
         // The command line of another process may be unreadable for as long as its disk hangs.
         if !["broker", "zk-server", "java"].contains(&name.as_str()) {
             return None;
         }
-        Some(Self { name, line: read_file(pid, "cmdline") })
+        Some(Self { name, words: process.command_line().unwrap_or_default() })
     }
 
     pub fn words(&self) -> Vec<&str> {
-        self.line.split('\0').filter(|word| !word.is_empty()).collect()
+        self.words.iter().map(String::as_str).collect()
     }
 }
 
@@ -124,9 +126,9 @@ impl ServerArguments {
     }
 }
 
-pub fn all_pids() -> impl Iterator<Item = u32> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+/// Returns no process if `/proc` cannot be read.
+pub(crate) fn all_pids() -> impl Iterator<Item = u32> {
+    proc::list_pids().into_iter().flatten()
 }
 
 /// Returns the device and the inode of a file.
@@ -134,24 +136,15 @@ pub(crate) fn identity(path: &Path) -> std::io::Result<(u64, u64)> {
     path.metadata().map(|file| (file.dev(), file.ino()))
 }
 
-/// Returns the user that runs a process.
-pub(crate) fn user_of(pid: u32) -> Option<u32> {
-    let folder = fs::metadata(format!("/proc/{pid}"));
-    folder.ok().map(|folder| folder.uid())
-}
-
 impl ServerProcess {
     /// Whether the file was changed more than a second after this process started.
     pub(crate) fn is_older_than(&self, file: &Path) -> Option<bool> {
-        const TICKS_PER_SECOND: f64 = 100.0;
         let changed = std::fs::metadata(file).ok()?.modified().ok()?;
         let Ok(file_age) = changed.elapsed() else { return Some(true) };
 
-        let stat = read_file(self.pid, "stat");
-        let start_ticks: f64 = stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()?;
-        let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
-        let uptime: f64 = uptime.split(' ').next()?.parse().ok()?;
-        Some(uptime - start_ticks / TICKS_PER_SECOND > file_age.as_secs_f64() + 1.0)
+        let started = ProcessDir::of(self.pid).start_since_boot().ok()?;
+        let age = proc::uptime().ok()?.saturating_sub(started);
+        Some(age > file_age + Duration::from_secs(1))
     }
 
     /// Returns the servers whose files this process sees, which excludes those in other containers.
@@ -171,13 +164,14 @@ impl ServerProcess {
         let invocation = Invocation::read(pid)?;
         let words = invocation.words();
         let mut line = CommandLine::parse(&invocation.name, &words)?;
-        let link = |name: &str| fs::read_link(format!("/proc/{pid}/{name}")).ok();
+        let process = ProcessDir::of(pid);
+        let link = |name: &str| process.read_link(name).ok();
         let folder = link("cwd");
         line.file =
             std::path::absolute(folder.clone().unwrap_or_default().join(&line.file)).ok()?;
 
         let here = identity(&line.file).ok()?;
-        let there = identity(Path::new(&format!("/proc/{pid}/root{}", line.file.display())));
+        let there = identity(&process.resolve_in_root(&line.file));
         if there.is_ok_and(|there| there != here) {
             return None;
         }
@@ -185,7 +179,7 @@ impl ServerProcess {
         Some(Self {
             pid,
             name: invocation.name.clone(),
-            user: user_of(pid)?,
+            user: process.owner().ok()?,
             program: link("exe")
                 .or_else(|| Path::new(words[0]).canonicalize().ok())
                 .unwrap_or_default(),
@@ -196,16 +190,8 @@ impl ServerProcess {
 
     /// Returns the variables that the process was started with. Those of another user's process are hidden.
     pub(crate) fn environment(&self) -> Vec<(String, String)> {
-        let text = read_file(self.pid, "environ");
-        let pairs = text.split('\0').filter_map(|pair| pair.split_once('='));
-        pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+        ProcessDir::of(self.pid).environment().unwrap_or_default()
     }
-}
-
-/// Returns a file of a process in `/proc`, or no text if it cannot be read.
-pub fn read_file(pid: u32, name: &str) -> String {
-    let bytes = fs::read(format!("/proc/{pid}/{name}")).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]

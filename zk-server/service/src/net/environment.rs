@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use nix::unistd::{Uid, User};
 use proto_runtime::net::names;
+use proto_runtime::process::proc::{MachineMemory, ProcessDir};
 use proto_runtime::version::{self, COMMIT, DATE};
 
 /// The ZooKeeper whose behaviour this server has.
@@ -110,30 +111,21 @@ pub struct Memory {
 
 impl Memory {
     pub fn read() -> Self {
-        let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-        let machine = read("/proc/meminfo");
-        let process = read("/proc/self/status");
+        let machine = MachineMemory::read().ok();
+        let process = ProcessDir::own().status().ok();
         Self {
-            total: parse_kb_field(&machine, "MemTotal:"),
-            available: parse_kb_field(&machine, "MemAvailable:"),
-            resident: parse_kb_field(&process, "VmRSS:"),
+            total: machine.map_or(0, |machine| machine.total_bytes) / 1024,
+            available: machine.and_then(|machine| machine.available_bytes).unwrap_or(0) / 1024,
+            resident: process.and_then(|status| status.vmrss).unwrap_or(0),
         }
     }
 }
 
-fn parse_kb_field(text: &str, name: &str) -> u64 {
-    let line = text.lines().find_map(|line| line.strip_prefix(name));
-    let number = line.and_then(|rest| rest.split_whitespace().next()?.parse().ok());
-    number.unwrap_or(0)
-}
-
 /// Files that this process has open.
 pub fn open_file_count() -> u64 {
-    match std::fs::read_dir("/proc/self/fd") {
-        // Reading the folder opens one more.
-        Ok(entries) => (entries.count() as u64).saturating_sub(1),
-        Err(_) => 0,
-    }
+    // Reading the folder opens one more.
+    let count = ProcessDir::own().count_open_files().unwrap_or(0);
+    (count as u64).saturating_sub(1)
 }
 
 #[cfg(test)]

@@ -3,9 +3,10 @@
 //! The images have no init for that, because `docker kill --signal STOP` would stop only the init.
 
 use std::time::Duration;
-use std::{fs, process, thread};
+use std::{process, thread};
 
 use nix::sys::wait::{Id, WaitPidFlag, waitid, waitpid};
+use proto_runtime::process::proc::ProcessDir;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time in which a node takes the exit status of its own voter.
@@ -27,8 +28,8 @@ fn reap() {
             continue;
         };
 
-        let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-        if name.trim_end() == "zk-server" {
+        let name = ProcessDir::of(pid.as_raw().unsigned_abs()).name();
+        if name.is_ok_and(|name| name == "zk-server") {
             thread::sleep(VOTER_DELAY);
         }
         let _ = waitpid(pid, Some(WaitPidFlag::WNOHANG));

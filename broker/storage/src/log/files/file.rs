@@ -25,6 +25,7 @@ use bytes::Bytes;
 use proto::records::V2_OVERHEAD;
 use proto_runtime::process::disk_space::Volume;
 use proto_runtime::process::files;
+use proto_runtime::process::proc::ProcessDir;
 use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
@@ -530,8 +531,8 @@ pub fn is_full(error: &io::Error) -> bool {
 /// Waits until a file's bytes and size are on stable storage.
 pub(in crate::log) fn sync(file: &File) -> io::Result<()> {
     Op::SyncData(file).run().map_err(|e| {
-        let link = format!("/proc/self/fd/{}", file.as_raw_fd());
-        with_path_context(&fs::read_link(link).unwrap_or_default(), "fsync", e)
+        let link = ProcessDir::own().read_link(&format!("fd/{}", file.as_raw_fd()));
+        with_path_context(&link.unwrap_or_default(), "fsync", e)
     })
 }
 

@@ -11,13 +11,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use nix::sys::stat::{major, minor};
+use proto_runtime::process::proc::BOOT_ID;
 use tokio::sync::watch;
 
 use crate::log::{checkpoint, ops};
 use crate::shard::shared::dirs::LogDirs;
-
-/// The kernel gives each boot an id; containers have that of their host.
-pub const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
 #[derive(Debug)]
 pub struct BootNotes {

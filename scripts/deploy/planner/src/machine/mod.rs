@@ -28,6 +28,7 @@ use std::{fs, thread};
 use proto::host_port::HostPort;
 use proto::java::properties::escape_value;
 use proto_client::four_letter::Srvr;
+use proto_runtime::process::proc::{BOOT_ID, ProcessDir};
 use proto_status::cluster::State;
 use proto_status::tool::deployment::RECORDS as STATE;
 
@@ -191,7 +192,8 @@ impl Host {
             let (program, rest) = line.split_once("((\"")?.1.split_once("\",pid=")?;
             let pid =
                 rest.split(',').next()?.parse().ok().filter(|pid| !own.contains(&Some(*pid)))?;
-            let is_quickstart = fs::read_link(format!("/proc/{pid}/exe"))
+            let is_quickstart = ProcessDir::of(pid)
+                .read_link("exe")
                 .ok()?
                 .to_string_lossy()
                 .contains("/target/quickstart/");
@@ -243,9 +245,9 @@ pub(crate) fn gather_facts(names: &[&str]) -> Result<Facts, Failure> {
     }
     host.zookeeper.read_details()?;
     host.kafka.read_details()?;
-    let boot = read_text("/proc/sys/kernel/random/boot_id")?.unwrap_or_default();
+    let boot = read_text(BOOT_ID)?.unwrap_or_default();
     let mut facts = Facts {
-        identity: format!("{boot} {}", fs::read_link("/proc/self/ns/net")?.display()),
+        identity: format!("{boot} {}", ProcessDir::own().read_link("ns/net")?.display()),
         time_s: proto_runtime::process::clock::now_ms() / 1000,
         own_addresses: output("hostname", &["-I"])
             .unwrap_or_default()

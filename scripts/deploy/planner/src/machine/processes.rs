@@ -1,22 +1,19 @@
 //! Finds the processes that look like a server, ours or Apache's.
 
-use std::fs;
 use std::path::{Component, Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use nix::unistd::{Uid, User};
 use proto_runtime::process::java_options::{
     AFTER_COMMAND_LINE, BEFORE_COMMAND_LINE, kafka_variables,
 };
+use proto_runtime::process::proc::{ProcessDir, list_pids};
 use proto_status::tool::Kind;
-use proto_status::tool::process::{Invocation, ServerArguments, all_pids, read_file};
+use proto_status::tool::process::{Invocation, ServerArguments};
 
 use super::{is_same_file, output};
 use crate::Failure;
 use crate::facts::{ApacheBroker, Service};
-
-/// The unit of times in `/proc` on Linux.
-const TICK_MS: u64 = 10;
 
 #[derive(Clone)]
 pub(super) struct Process {
@@ -34,8 +31,7 @@ pub(super) struct Process {
 
 pub(super) fn find_servers() -> Result<Vec<Process>, Failure> {
     // An unreadable list must not look like a machine without servers.
-    fs::read_dir("/proc")?;
-    Ok(all_pids().filter_map(Process::read).collect())
+    Ok(list_pids()?.filter_map(Process::read).collect())
 }
 
 pub(super) fn user_name(uid: u32) -> String {
@@ -50,11 +46,12 @@ impl Process {
     fn read(pid: u32) -> Option<Self> {
         let invocation = Invocation::read(pid)?;
         let program = invocation.name.as_str();
+        let folder = ProcessDir::of(pid);
 
         // With a link, any user can give this name to a program that runs as root.
-        let file = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
+        let file = folder.read_link("exe").ok()?;
         let is_genuine = file.file_name()?.to_string_lossy().starts_with(program);
-        if !is_genuine || !is_same_file(format!("/proc/{pid}/ns/pid"), "/proc/self/ns/pid") {
+        if !is_genuine || !is_same_file(folder.join("ns/pid"), ProcessDir::own().join("ns/pid")) {
             return None;
         }
 
@@ -67,20 +64,12 @@ impl Process {
         let service =
             if arguments.kind == Kind::Broker { Service::Kafka } else { Service::ZooKeeper };
         let last = arguments.file.or(words[1..].last().map(Into::into))?;
-        let mut config = fs::read_link(format!("/proc/{pid}/cwd")).ok()?.join(last);
+        let mut config = folder.read_link("cwd").ok()?.join(last);
         if config.components().any(|part| part == Component::ParentDir) {
             config = config.canonicalize().unwrap_or(config);
         }
 
-        let status = read_file(pid, "status");
-        let uid = status
-            .lines()
-            .find_map(|line| line.strip_prefix("Uid:"))?
-            .split_whitespace()
-            .next()?
-            .parse()
-            .ok()?;
-
+        let uid = folder.status().ok()?.ruid;
         let config = config.display().to_string();
         Some(Self {
             pid,
@@ -92,6 +81,10 @@ impl Process {
             overrides: arguments.overrides,
             unit: find_unit(pid),
         })
+    }
+
+    pub(super) fn folder(&self) -> ProcessDir {
+        ProcessDir::of(self.pid)
     }
 
     /// True if the unit of the service's name runs a program of the package.
@@ -106,22 +99,22 @@ impl Process {
         let class_path = self.words.iter().skip_while(|word| *word != "-cp").nth(1)?;
         let mut folders = class_path.split(':').flat_map(|entry| Path::new(entry).ancestors());
         let home = folders.find(|folder| folder.ends_with("bin/.."))?;
-        Path::new(&format!("/proc/{}/cwd", self.pid)).join(home).canonicalize().ok()
+        self.folder().join("cwd").join(home).canonicalize().ok()
     }
 
     pub(super) fn java_variables(&self) -> Vec<String> {
-        let names = ["KAFKA_OPTS=", "SERVER_JVMFLAGS=", "JVMFLAGS=", "JAVA_TOOL_OPTIONS="];
-        let all = read_file(self.pid, "environ");
-        let wanted = all.split('\0').filter(|line| names.iter().any(|name| line.starts_with(name)));
-        wanted.map(|line| line.replace(['\n', '\t'], " ")).collect()
+        let names = ["KAFKA_OPTS", "SERVER_JVMFLAGS", "JVMFLAGS", "JAVA_TOOL_OPTIONS"];
+        let all = self.folder().environment().unwrap_or_default();
+        let wanted = all.iter().filter(|(name, _)| names.contains(&name.as_str()));
+        wanted.map(|(name, value)| format!("{name}={}", value.replace(['\n', '\t'], " "))).collect()
     }
 
     /// Returns the option that starts Prometheus' JMX exporter, with absolute paths.
     pub(super) fn exporter_option(&self) -> Option<String> {
-        let folder = fs::read_link(format!("/proc/{}/cwd", self.pid)).ok()?;
-        let environment = read_file(self.pid, "environ");
+        let folder = self.folder().read_link("cwd").ok()?;
+        let environment = self.folder().environment().unwrap_or_default();
         let names = [kafka_variables(), vec!["SERVER_JVMFLAGS", "JVMFLAGS"]].concat();
-        let values = environment.split('\0').filter_map(|line| line.split_once('='));
+        let values = environment.iter().map(|(name, value)| (name.as_str(), value.as_str()));
 
         // Java has the options of Apache's scripts in its command line. Other variables may be those of the other service.
         let values = values.filter(|(name, _)| {
@@ -138,15 +131,9 @@ impl Process {
     }
 
     pub(super) fn start_time(&self) -> Option<SystemTime> {
-        let ticks: u64 = read_file(self.pid, "stat")
-            .rsplit(')')
-            .next()?
-            .split_whitespace()
-            .nth(19)?
-            .parse()
-            .ok()?;
+        let since_boot = self.folder().start_since_boot().ok()?;
         let uptime = nix::time::clock_gettime(nix::time::ClockId::CLOCK_BOOTTIME).ok()?;
-        Some(SystemTime::now().checked_sub(uptime.into())? + Duration::from_millis(ticks * TICK_MS))
+        Some(SystemTime::now().checked_sub(uptime.into())? + since_boot)
     }
 
     /// Returns the jar of Apache's broker that this process has open.
@@ -155,10 +142,7 @@ impl Process {
             return None;
         }
 
-        fs::read_dir(format!("/proc/{}/fd", self.pid)).ok()?.find_map(|entry| {
-            let file = fs::read_link(entry.ok()?.path()).ok()?;
-            ApacheBroker::from_jar(file.to_str()?)
-        })
+        self.folder().open_files().ok()?.find_map(|file| ApacheBroker::from_jar(file.to_str()?))
     }
 }
 
@@ -173,11 +157,12 @@ fn anchor_exporter(option: &str, folder: &Path) -> Option<String> {
 }
 
 fn find_unit(pid: u32) -> Option<String> {
-    let groups = read_file(pid, "cgroup");
+    let groups = ProcessDir::of(pid).cgroups().ok()?;
     // A user can create groups of any name below user.slice.
-    let mut lines = groups.lines().filter(|line| !line.contains("/user.slice/"));
-    let unit = lines.find_map(|line| {
-        line.rsplit_once("/system.slice/")
+    let paths = groups.iter().map(|group| &group.pathname);
+    let mut paths = paths.filter(|path| !path.contains("/user.slice/"));
+    let unit = paths.find_map(|path| {
+        path.rsplit_once("/system.slice/")
             .map(|(_, unit)| unit)
             .filter(|unit| unit.ends_with(".service") && !unit.contains('/'))
     })?;

@@ -187,7 +187,7 @@ impl Found {
         server.is_edited = is_changed || file.modified().ok() > process.start_time();
         server.is_stale = server.is_edited
             || !process.is_managed()
-            || !is_same_file(format!("/proc/{}/exe", process.pid), program);
+            || !is_same_file(process.folder().join("exe"), program);
         Ok(())
     }
 

@@ -73,9 +73,9 @@ impl Previews {
             })
         };
 
-        // The tool of an earlier release does not announce its previews.
-        if question.preview.is_none() {
-            return true;
+        // A tool that announces no plan cannot rely on the plan of another command.
+        if question.preview != Some(Preview::Plan) {
+            return false;
         }
         latest(Preview::DryRun).is_none_or(|shown| shown.permits(range))
             && latest(Preview::Plan).is_some_and(|shown| shown.permits(range))
@@ -138,6 +138,14 @@ mod tests {
         previews.record(&plan, &[lost(0, 4, 6)], 0);
         assert!(previews.permits(&plan, &lost(0, 5, 6), 0));
         assert!(!previews.permits(&plan, &lost(0, 7, 7), 0));
-        assert!(previews.permits(&Question::default(), &lost(0, 7, 7), 0));
+    }
+
+    #[test]
+    fn order_without_a_plan_of_its_own_gives_up_nothing() {
+        let mut previews = Previews::default();
+        assert!(!previews.permits(&Question::default(), &lost(0, 4, 6), 0));
+
+        previews.record(&question(Preview::Plan), &[lost(0, 4, 6)], 0);
+        assert!(!previews.permits(&Question::default(), &lost(0, 4, 6), 0));
     }
 }

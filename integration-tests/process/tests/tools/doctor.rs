@@ -488,12 +488,16 @@ fn machines_are_compared_by_ssh_and_bundled_without_passwords() {
     assert!(away.stderr.contains("no route to pi9"), "{}", away.stderr);
 }
 
-/// An `ssh` that runs the command here. `old` has the facts of an earlier release, and `other` those of another commit.
+/// An `ssh` that runs the command here. `old` has another release, `other` another commit, and `partial` sends only some facts.
 const MIXED_SSH: &str = r#"#!/bin/sh
 while [ "$1" != -- ]; do shift; done
+with_version() {
+  sed -E 's/"version":"[^"]*","installed_ms_ago":-?[0-9]+/"version":"'"$1"'","installed_ms_ago":900000000/'
+}
 case "$2 $3" in
-  "old "*--facts) echo '{"name":"old","version":"0.0.9","installed_ms_ago":900000000}' ;;
-  "other "*--facts) echo '{"version":"1.0.0 (commit ffffffffffff)","installed_ms_ago":900000000}' ;;
+  "old "*--facts) sh -c "$3" | with_version 0.0.9 ;;
+  "other "*--facts) sh -c "$3" | with_version '1.0.0 (commit ffffffffffff)' ;;
+  "partial "*--facts) echo '{"name":"partial","version":"0.0.9","installed_ms_ago":900000000}' ;;
   *) exec sh -c "$3" ;;
 esac
 "#;
@@ -521,7 +525,7 @@ fn machines_without_kafka_are_compared_by_their_versions() {
     let archive = dir.path().join("bundle.tar.gz");
     let mut doctor = script("--ssh=old,new,other");
     let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap());
-    doctor.arg("--bundle").arg(&archive).env("PATH", path);
+    doctor.arg("--bundle").arg(&archive).env("PATH", &path);
     let found = run(doctor, b"");
     let mut tar = Command::new("tar");
     tar.arg("-xzOf").arg(&archive);
@@ -533,6 +537,12 @@ fn machines_without_kafka_are_compared_by_their_versions() {
         assert_contains(&bundled, &[&sentence]);
     }
     assert_eq!(found.stdout.matches("[version]").count(), 2, "{found:?}");
+
+    let mut doctor = script("--ssh=new,partial");
+    doctor.env("PATH", &path);
+    let refused = run(doctor, b"");
+    assert_eq!(refused.status.code(), Some(3), "{refused:?}");
+    assert_contains(&refused.stderr, &["the answer of partial cannot be read: missing field"]);
 }
 
 fn script_in(prefix: &Path, script: &str, argument: &str) -> Command {

@@ -1,5 +1,8 @@
 //! Facts that the checks judge: configuration files, machines, and answers of the running servers. Plain values, so that
 //! another machine can send them, and a test can write them.
+//!
+//! The doctors of two neighbouring releases read each other's facts. So a new field needs `#[serde(default)]` for one release.
+//! Facts that lack any other field are refused, because a default would look like a sound machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -32,7 +35,6 @@ pub const BROKER_MIN_FREE: &str = "log.dir.min.free.bytes";
 
 /// A data folder on its disk.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Folder {
     pub path: String,
     pub total_bytes: u64,
@@ -65,7 +67,6 @@ pub struct Folder {
 
 /// A running server of ours.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Server {
     pub name: String,
     pub pid: u32,
@@ -97,7 +98,6 @@ pub struct Certificate {
     pub days_left: i64,
     pub last_day: String,
     /// the reasons for which peers refuse it, other than its end
-    #[serde(default)]
     pub faults: Vec<CertificateFault>,
 }
 
@@ -128,7 +128,6 @@ pub struct MissingUser {
 
 /// Records that a broker has cut from a log and has kept.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct SetAside {
     pub log_dir: String,
     /// the folder or file with the records
@@ -147,7 +146,6 @@ pub struct SetAside {
 
 /// The folder of a log that a broker has renamed to end in `-stray`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Stray {
     pub path: String,
     /// of its records; `None`: this user cannot read the folder
@@ -162,9 +160,8 @@ pub struct Unreadable {
     pub user: String,
 }
 
-/// One machine and the files on it. The doctor of an older version sends fewer fields.
+/// One machine and the files on it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Machine {
     /// empty where files alone are compared
     pub name: String,
@@ -220,7 +217,6 @@ pub struct Machine {
 
 /// A ZooKeeper server that the configuration names, asked with `srvr`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Member {
     /// its number in `server.N`
     pub id: Option<i64>,
@@ -282,10 +278,8 @@ pub struct Tree {
     #[serde(skip)]
     pub state_times: BTreeMap<String, i64>,
     /// Whether the znodes that were read include those of Kafka. `None`: not even `/` was read.
-    #[serde(default)]
     pub has_kafka: Option<bool>,
     /// time by which the last change of a znode is ahead of the clock
-    #[serde(default)]
     pub changed_ahead_ms: Option<i64>,
 }
 
@@ -298,7 +292,6 @@ pub struct Ensemble {
     /// reason why the doctor may not ask the members, or not read the tree
     pub refusal: Option<String>,
     /// the cause of `refusal` is the certificate of a server or of the doctor
-    #[serde(default)]
     pub is_certificate_refused: bool,
 }
 

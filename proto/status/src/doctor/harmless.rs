@@ -81,7 +81,7 @@ fn keep_plain(value: &mut Value, kept: &mut BTreeSet<String>) {
     }
 }
 
-/// The doctor of an older version sends all lines of a file.
+/// Keeps only the keys that this doctor knows. That of another machine may know more, such as Kafka's.
 fn keep_known_entries(file: &mut ConfigFile, kafka: Option<&dyn KafkaSupport>) {
     let kind = file.kind;
     file.entries.retain(|(key, ..)| is_known_key(kind, key, kafka));

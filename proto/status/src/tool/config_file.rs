@@ -36,22 +36,16 @@ pub struct ConfigFile {
     /// a server refuses to start with it
     pub refusal: Option<String>,
     /// a node refuses to start with its folders
-    #[serde(default)]
     pub folder_refusal: Option<String>,
     /// warnings of `--check` about misspelt keys, with their lines
-    #[serde(default)]
     pub typos: Vec<(Option<u32>, String)>,
     /// all other warnings of `--check`
-    #[serde(default)]
     pub warnings: Vec<(Option<u32>, String)>,
-    /// the kind of each of `warnings`; the doctor of an older version sends none
-    #[serde(default)]
+    /// the kind of each of `warnings`
     pub warning_kinds: Vec<ProblemKind>,
     /// a broker's folders, each with the `broker.id` in its `meta.properties`
-    #[serde(default)]
     pub stored_ids: Vec<(String, i64)>,
     /// log directories of the running broker that the file does not name
-    #[serde(default)]
     pub omitted_dirs: Vec<String>,
 }
 

@@ -82,7 +82,7 @@ pub enum Error {
     NoSsh(io::Error),
     #[error("{command}: {reason}")]
     Command { command: String, reason: String },
-    #[error("the answer of {0} cannot be read: {1}")]
+    #[error("the answer of {0} cannot be read: {1}. If it has another release, run the tool there")]
     Answer(String, serde_json::Error),
     #[error("{archive} cannot be written: {reason}")]
     Archive { archive: String, reason: String },

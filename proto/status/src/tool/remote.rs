@@ -1,4 +1,5 @@
-//! Runs a tool on another machine, by ssh. That machine has its installation in the same place or in `/opt`, of any released version.
+//! Runs a tool on another machine, by ssh. That machine has its installation in the same place or in `/opt`, of this release or a
+//! neighbouring one.
 #![allow(clippy::disallowed_methods, reason = "starts ssh")]
 
 use std::path::Path;

@@ -104,12 +104,11 @@ fn commands_fit_the_way_in_which_servers_are_run() {
         by_script.contains("zkServer.sh start") && !by_script.contains("systemctl"),
         "{by_script}"
     );
-    let in_container = text_with(&|server| server.pid = 1);
+    let in_container = text_with(&|server| server.is_container = true);
     assert!(
         in_container.contains("start its container") && !in_container.contains("systemctl"),
         "{in_container}"
     );
-    assert_eq!(text_with(&|server| server.is_container = true), in_container);
     let by_systemd = text_with(&|server| server.unit = Some(format!("my-{}", server.name)));
     for part in ["start my-zk-server", "start my-broker", "restart my-broker", "edit my-broker"] {
         assert!(by_systemd.contains(&format!("systemctl {part}")), "{by_systemd}");

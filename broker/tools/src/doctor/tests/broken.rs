@@ -27,7 +27,11 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
     ),
     (
         "setting",
-        |f| f.machines[0].files[2].warnings = vec![(Some(3), "write the chroot once".into())],
+        |f| {
+            let file = &mut f.machines[0].files[2];
+            file.warnings = vec![(Some(3), "write the chroot once".into())];
+            file.warning_kinds = vec![proto_status::check::ProblemKind::Setting];
+        },
         "write the chroot once",
     ),
     (
@@ -415,7 +419,7 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         |f| f.machines[0].folders[1].card = Some(("mmcblk0p2".into(), 31 << 30)),
         "mmcblk0p2 takes 31 GiB a day",
     ),
-    ("version", |f| f.machines[1].version.clear(), "the version is unknown here, and 1.0.0"),
+    ("version", |f| f.machines[1].version = "0.1.0".into(), "the version is 0.1.0 here, and 1.0.0"),
     ("version", |f| f.machines[0].servers[1].is_replaced = true, "broker runs an older program"),
     (
         "cert",

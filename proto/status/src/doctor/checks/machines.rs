@@ -217,20 +217,14 @@ pub(super) fn check_file_owners(facts: &Facts) -> Vec<Finding> {
     })
 }
 
-fn version_of(machine: &Machine) -> &str {
-    // The first doctors send no version.
-    if machine.version.is_empty() { "unknown" } else { &machine.version }
-}
-
 /// Machines with different versions, and servers that still run the previous program a day after an upgrade.
 pub(super) fn check_versions(facts: &Facts) -> Vec<Finding> {
     // Two builds of one number have no order, so the last installation stands for the intended version.
-    let known = facts.machines.iter().filter(|machine| !machine.version.is_empty());
     let mut found = Vec::new();
-    if let Some(last) = known.min_by_key(|machine| machine.installed_ms_ago) {
+    if let Some(last) = facts.machines.iter().min_by_key(|machine| machine.installed_ms_ago) {
         let differs = |machine: &Machine| machine.version != last.version;
         found = findings_where(facts, differs, |machine| {
-            let own = version_of(machine);
+            let own = &machine.version;
             let name = &last.name;
             let other = &last.version;
             let sentence = format!(

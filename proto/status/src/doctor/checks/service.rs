@@ -1,6 +1,6 @@
 //! Commands that depend on the way in which a machine runs its servers.
 
-use proto_runtime::process::runner::{FIRST_PID, Runner, Service};
+use proto_runtime::process::runner::{Runner, Service};
 
 use crate::doctor::facts::{Facts, Kind, Machine, Server};
 
@@ -8,8 +8,7 @@ impl Server {
     fn runner(&self) -> Runner {
         match &self.unit {
             Some(unit) => Runner::Systemd(unit.clone()),
-            // The doctor of an older version sends only the id.
-            None if self.is_container || self.pid == FIRST_PID => Runner::Container,
+            None if self.is_container => Runner::Container,
             None => Runner::Script,
         }
     }

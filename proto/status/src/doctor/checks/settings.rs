@@ -51,8 +51,7 @@ pub(super) fn check_warnings(facts: &Facts, others: &[Finding]) -> Vec<Finding> 
         };
         found.extend(file.typos.iter().map(|typo| finding(Rule::Typo, "key", typo)));
 
-        for (at, warning) in file.warnings.iter().enumerate() {
-            let kind = file.warning_kinds.get(at).copied().unwrap_or(ProblemKind::Setting);
+        for (warning, &kind) in file.warnings.iter().zip(&file.warning_kinds) {
             // One function describes a certificate's fault for the server and for the doctor.
             let repeats = |other: &Finding| {
                 OWN_CHECKS.contains(&(kind, other.rule)) || warning.1.contains(&other.sentence)

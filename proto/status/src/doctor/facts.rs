@@ -1,11 +1,15 @@
 //! Facts that the checks judge: configuration files, machines, and answers of the running servers. Plain values, so that
 //! another machine can send them, and a test can write them.
+//!
+//! The doctors of two neighbouring releases read each other's facts. So a new field needs `#[serde(default)]` for one release.
+//! Facts that lack any other field are refused, because a default would look like a sound machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
 
 use proto::escape::name_or;
+use proto::host_port::HostPort;
 use proto::kafka::listener::address_of;
 use proto_client::kafka_client::CallError;
 use proto_runtime::net::port_holder::Holder;
@@ -31,7 +35,6 @@ pub const BROKER_MIN_FREE: &str = "log.dir.min.free.bytes";
 
 /// A data folder on its disk.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Folder {
     pub path: String,
     pub total_bytes: u64,
@@ -64,7 +67,6 @@ pub struct Folder {
 
 /// A running server of ours.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Server {
     pub name: String,
     pub pid: u32,
@@ -96,7 +98,6 @@ pub struct Certificate {
     pub days_left: i64,
     pub last_day: String,
     /// the reasons for which peers refuse it, other than its end
-    #[serde(default)]
     pub faults: Vec<CertificateFault>,
 }
 
@@ -127,7 +128,6 @@ pub struct MissingUser {
 
 /// Records that a broker has cut from a log and has kept.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct SetAside {
     pub log_dir: String,
     /// the folder or file with the records
@@ -146,7 +146,6 @@ pub struct SetAside {
 
 /// The folder of a log that a broker has renamed to end in `-stray`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Stray {
     pub path: String,
     /// of its records; `None`: this user cannot read the folder
@@ -161,9 +160,8 @@ pub struct Unreadable {
     pub user: String,
 }
 
-/// One machine and the files on it. The doctor of an older version sends fewer fields.
+/// One machine and the files on it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Machine {
     /// empty where files alone are compared
     pub name: String,
@@ -219,7 +217,6 @@ pub struct Machine {
 
 /// A ZooKeeper server that the configuration names, asked with `srvr`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Member {
     /// its number in `server.N`
     pub id: Option<i64>,
@@ -281,10 +278,8 @@ pub struct Tree {
     #[serde(skip)]
     pub state_times: BTreeMap<String, i64>,
     /// Whether the znodes that were read include those of Kafka. `None`: not even `/` was read.
-    #[serde(default)]
     pub has_kafka: Option<bool>,
     /// time by which the last change of a znode is ahead of the clock
-    #[serde(default)]
     pub changed_ahead_ms: Option<i64>,
 }
 
@@ -297,7 +292,6 @@ pub struct Ensemble {
     /// reason why the doctor may not ask the members, or not read the tree
     pub refusal: Option<String>,
     /// the cause of `refusal` is the certificate of a server or of the doctor
-    #[serde(default)]
     pub is_certificate_refused: bool,
 }
 
@@ -516,15 +510,5 @@ pub fn is_local(host: &str) -> bool {
 
 /// Returns the host of `host:port`, or of a listener.
 pub fn host_of(address: &str) -> &str {
-    let address = address_of(address);
-    address.rsplit_once(':').map_or(address, |(host, _)| host)
-}
-
-/// A name by which this machine reaches a server that listens on `host`.
-pub fn connectable_host(host: &str) -> &str {
-    if host.is_empty() || proto_runtime::net::listen::is_every_interface(host) {
-        "localhost"
-    } else {
-        host
-    }
+    HostPort::parse(address_of(address)).host
 }

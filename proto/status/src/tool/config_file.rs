@@ -8,7 +8,7 @@ use proto::java::properties::Properties;
 use proto::kafka::broker_file::BrokerFile;
 pub use proto::kafka::broker_file::DEFAULT_LOG_DIR;
 use proto::kafka::listener::split_listeners;
-use proto::quorum::{QuorumConfig, Role};
+use proto::quorum::{ClientAddress, PortKind, QuorumConfig, Role, find_client_address};
 use proto_security::secrets::shown_value;
 use serde::{Deserialize, Serialize};
 
@@ -36,22 +36,16 @@ pub struct ConfigFile {
     /// a server refuses to start with it
     pub refusal: Option<String>,
     /// a node refuses to start with its folders
-    #[serde(default)]
     pub folder_refusal: Option<String>,
     /// warnings of `--check` about misspelt keys, with their lines
-    #[serde(default)]
     pub typos: Vec<(Option<u32>, String)>,
     /// all other warnings of `--check`
-    #[serde(default)]
     pub warnings: Vec<(Option<u32>, String)>,
-    /// the kind of each of `warnings`; the doctor of an older version sends none
-    #[serde(default)]
+    /// the kind of each of `warnings`
     pub warning_kinds: Vec<ProblemKind>,
     /// a broker's folders, each with the `broker.id` in its `meta.properties`
-    #[serde(default)]
     pub stored_ids: Vec<(String, i64)>,
     /// log directories of the running broker that the file does not name
-    #[serde(default)]
     pub omitted_dirs: Vec<String>,
 }
 
@@ -171,6 +165,12 @@ impl ConfigFile {
             properties.set(key.clone(), value.clone(), *line);
         }
         QuorumConfig::parse(&properties, false, true).unwrap_or_default()
+    }
+
+    /// Returns the address for clients that this file gives the server with this id.
+    pub fn client_address(&self, id: Option<i64>, kind: PortKind) -> Option<ClientAddress> {
+        let entries = self.entries.iter().map(|(key, value, _)| (key.as_str(), value.as_str()));
+        find_client_address(entries, id, kind)
     }
 
     /// The hosts of the voters.

@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 
 use super::config::ConfigTextError;
+use crate::host_port::{HostPort, add_brackets, strip_brackets};
 use crate::java::properties::Place;
 use crate::java::text::{is_word, trim};
 
@@ -58,7 +59,8 @@ impl QuorumServer {
         let addresses = parts.next().unwrap_or_default();
         let mut next_client = || match parts.next() {
             Some(client) if !client.is_empty() => {
-                parse_client_address(client).ok_or_else(|| bad(FORM)).map(Some)
+                let (host, port) = parse_client_address(client).ok_or_else(|| bad(FORM))?;
+                Ok(Some((host.unwrap_or_else(|| "0.0.0.0".to_owned()), port)))
             }
             _ => Ok(None),
         };
@@ -187,11 +189,12 @@ fn parse_address(text: &str) -> Result<(ServerAddress, Option<Role>), String> {
     Ok(((host_or_localhost(host), data, election), role))
 }
 
-fn parse_client_address(text: &str) -> Option<(String, u16)> {
+/// Parses `[host:]port`.
+pub(super) fn parse_client_address(text: &str) -> Option<(Option<String>, u16)> {
     let fields = split_fields(text)?;
     match fields.as_slice() {
-        [port] => Some(("0.0.0.0".to_owned(), port.parse().ok()?)),
-        [host, port] => Some((host_or_localhost(host), port.parse().ok()?)),
+        [port] => Some((None, port.parse().ok()?)),
+        [host, port] => Some((Some(host_or_localhost(host)), port.parse().ok()?)),
         _ => None,
     }
 }
@@ -206,12 +209,8 @@ fn host_or_localhost(host: &str) -> String {
 
 /// Splits at colons, an IPv6 address in brackets being one field.
 pub(super) fn split_fields(text: &str) -> Option<Vec<&str>> {
-    let text = text.trim_end_matches(':');
-    let Some(rest) = text.strip_prefix('[') else {
-        return Some(text.split(':').collect());
-    };
-    let (host, rest) = rest.split_once(']')?;
-    let mut fields = vec![host];
+    let (host, rest) = HostPort::split_host(text.trim_end_matches(':'))?;
+    let mut fields = vec![strip_brackets(host)];
     if !rest.is_empty() {
         fields.extend(rest.strip_prefix(':')?.split(':'));
     }
@@ -228,8 +227,7 @@ pub(super) fn format_host(host: &str) -> String {
                 format!("[{}]", groups.join(":"))
             }
         },
-        _ if host.contains(':') => format!("[{host}]"),
-        _ => host.to_owned(),
+        _ => add_brackets(host).into_owned(),
     }
 }
 

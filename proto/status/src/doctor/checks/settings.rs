@@ -1,8 +1,8 @@
 //! Checks of single configuration files: the results of `--check`, and settings of ZooKeeper that it accepts.
 
 use proto::escape::shell_word;
+use proto::host_port::is_wildcard;
 use proto::quorum::QuorumServer;
-use proto_runtime::net::listen::is_every_interface;
 
 use super::machines::findings_per_item;
 use crate::check::ProblemKind;
@@ -51,8 +51,7 @@ pub(super) fn check_warnings(facts: &Facts, others: &[Finding]) -> Vec<Finding> 
         };
         found.extend(file.typos.iter().map(|typo| finding(Rule::Typo, "key", typo)));
 
-        for (at, warning) in file.warnings.iter().enumerate() {
-            let kind = file.warning_kinds.get(at).copied().unwrap_or(ProblemKind::Setting);
+        for (warning, &kind) in file.warnings.iter().zip(&file.warning_kinds) {
             // One function describes a certificate's fault for the server and for the doctor.
             let repeats = |other: &Finding| {
                 OWN_CHECKS.contains(&(kind, other.rule)) || warning.1.contains(&other.sentence)
@@ -91,8 +90,7 @@ fn shared_ports(file: &ConfigFile, server: &QuorumServer) -> Vec<(String, u16)> 
     let listens_on_all = file.has_value("quorumListenOnAllIPs", "true");
     let is_shared = |(_, host, port): &(String, Option<&str>, u16)| {
         server.addresses.iter().any(|(own, quorum, election)| {
-            let is_same_host =
-                |host: &str| host == own || is_every_interface(host) || is_every_interface(own);
+            let is_same_host = |host: &str| host == own || is_wildcard(host) || is_wildcard(own);
             [quorum, election].contains(&port) && (listens_on_all || host.is_none_or(is_same_host))
         })
     };

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access};
+use proto::host_port::{connectable_host, strip_brackets};
 use proto::kafka::listener::{protocol_of, split_listeners};
 use proto::kafka::messages::metadata::MetadataResponse;
 use proto_client::four_letter::{self, Srvr};
@@ -24,11 +25,11 @@ use super::doctor::{Doctor, parse_findings};
 use super::layout::find_config;
 use super::processes::{Process, find_servers};
 use super::servers::{is_trusted, read_settings};
-use super::zookeeper::{block_on, find_client_address};
+use super::zookeeper::{block_on, find_local_address};
 use super::{MAX_FILE_BYTES, list_store_lines, read_text};
 use crate::Failure;
 use crate::facts::Service::{self, Kafka, ZooKeeper};
-use crate::settings::{PAGE_PORT, PAGE_PORT_KEY, Settings, is_wildcard};
+use crate::settings::{PAGE_PORT, PAGE_PORT_KEY, Settings};
 use crate::status::{Finding, NEEDS_KEY, Page, ServerState, Status};
 
 /// The time for one answer of a server on this machine.
@@ -146,15 +147,10 @@ impl Visible {
         let id =
             self.value("dataDir").and_then(|folder| read_text(&format!("{folder}/myid")).ok()?);
         let id = id.and_then(|id| id.parse().ok());
-        let named = self.settings.as_ref().and_then(|settings| find_client_address(settings, id));
-        let address = named.unwrap_or_else(|| "127.0.0.1:2181".into());
-        let Some((host, Ok(port))) =
-            address.rsplit_once(':').map(|(host, port)| (host, port.parse()))
-        else {
-            return ServerState::Silent;
-        };
+        let named = self.settings.as_ref().and_then(|settings| find_local_address(settings, id));
+        let (host, port) = named.unwrap_or_else(|| ("127.0.0.1".into(), 2181));
 
-        match block_on(Srvr::query(host, port, None, ANSWER_TIMEOUT)) {
+        match block_on(Srvr::query(&host, port, None, ANSWER_TIMEOUT)) {
             Some(Ok(Srvr { mode: Some(mode), .. })) if State::from_mode(&mode).is_serving() => {
                 ServerState::Serves(mode)
             }
@@ -180,7 +176,7 @@ impl Visible {
 
         let map = self.value("listener.security.protocol.map");
         let listeners = split_listeners(&list).filter_map(|(name, host, port)| {
-            let host = if is_wildcard(host) { "localhost" } else { host.trim_matches(['[', ']']) };
+            let host = connectable_host(strip_brackets(host));
             let protocol = protocol_of(name, map).to_uppercase();
             Some(Listener { host: host.into(), port: port.trim().parse().ok()?, protocol })
         });

@@ -7,7 +7,9 @@ use aes::{Aes128, Aes192, Aes256};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cbc::cipher::block_padding::Pkcs7;
-use cbc::cipher::{BlockCipher, BlockDecryptMut, BlockEncryptMut, KeyInit, KeyIvInit};
+use cbc::cipher::{
+    BlockCipherDecrypt, BlockCipherEncrypt, BlockModeDecrypt, BlockModeEncrypt, KeyInit, KeyIvInit,
+};
 use ring::rand::{SecureRandom, SystemRandom};
 use ring::{aead, pbkdf2};
 
@@ -170,20 +172,20 @@ fn gcm_key(key: &[u8], iv: &[u8]) -> Result<(aead::LessSafeKey, aead::Nonce), Er
     Ok((aead::LessSafeKey::new(key), nonce))
 }
 
-fn encrypt_cbc<C: BlockCipher + BlockEncryptMut + KeyInit>(
+fn encrypt_cbc<C: BlockCipherEncrypt + KeyInit>(
     key: &[u8],
     iv: &[u8],
     plain: &[u8],
 ) -> Option<Vec<u8>> {
     let encryptor = cbc::Encryptor::<C>::new_from_slices(key, iv).ok()?;
-    Some(encryptor.encrypt_padded_vec_mut::<Pkcs7>(plain))
+    Some(encryptor.encrypt_padded_vec::<Pkcs7>(plain))
 }
 
-fn decrypt_cbc<C: BlockCipher + BlockDecryptMut + KeyInit>(
+fn decrypt_cbc<C: BlockCipherDecrypt + KeyInit>(
     key: &[u8],
     iv: &[u8],
     data: &[u8],
 ) -> Option<Vec<u8>> {
     let decryptor = cbc::Decryptor::<C>::new_from_slices(key, iv).ok()?;
-    decryptor.decrypt_padded_vec_mut::<Pkcs7>(data).ok()
+    decryptor.decrypt_padded_vec::<Pkcs7>(data).ok()
 }

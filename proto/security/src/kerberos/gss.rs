@@ -158,8 +158,14 @@ pub(super) fn load() -> Result<(), KerberosError> {
 }
 
 pub(super) fn api() -> Result<&'static Api, KerberosError> {
-    let load = || Api::load().map_err(|error| KerberosError::NoLibrary(SharedError::new(error)));
+    let load = || Api::load().map_err(|error| KerberosError::NoLibrary(loader_reason(&error)));
     API.get_or_init(load).as_ref().map_err(KerberosError::clone)
+}
+
+/// The text of `dlerror`. The error itself names only the call that has failed.
+fn loader_reason(error: &libloading::Error) -> SharedError {
+    let reason = std::error::Error::source(error).unwrap_or(error);
+    SharedError::new(reason.to_string())
 }
 
 impl Buffer {

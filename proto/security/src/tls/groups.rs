@@ -8,8 +8,8 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use p521::ecdh::EphemeralSecret;
-use p521::elliptic_curve::rand_core::OsRng;
-use p521::elliptic_curve::sec1::ToEncodedPoint;
+use p521::elliptic_curve::Generate;
+use p521::elliptic_curve::sec1::ToSec1Point;
 use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 use rustls::crypto::{ActiveKeyExchange, SharedSecret, SupportedKxGroup};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -71,8 +71,8 @@ struct P521;
 
 impl SupportedKxGroup for P521 {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
-        let secret = EphemeralSecret::random(&mut OsRng);
-        let share = secret.public_key().to_encoded_point(false);
+        let secret = EphemeralSecret::try_generate().map_err(|_| Error::FailedToGetRandomBytes)?;
+        let share = secret.public_key().to_sec1_point(false);
         Ok(Box::new(P521Exchange { secret, share }))
     }
 
@@ -83,7 +83,7 @@ impl SupportedKxGroup for P521 {
 
 struct P521Exchange {
     secret: EphemeralSecret,
-    share: p521::EncodedPoint,
+    share: p521::Sec1Point,
 }
 
 impl ActiveKeyExchange for P521Exchange {

@@ -4,10 +4,9 @@
 use std::sync::Arc;
 
 use p521::ecdsa::signature::Signer as _;
-use rsa::RsaPrivateKey;
-use rsa::pkcs1::{DecodeRsaPrivateKey, EncodeRsaPublicKey};
-use rsa::pkcs8::PrivateKeyInfo;
-use rsa::rand_core::OsRng;
+use rsa::BoxedUint;
+use rsa::pkcs1::{EncodeRsaPublicKey, RsaPrivateKeyRef, UintRef, Version};
+use rsa::pkcs8::PrivateKeyInfoRef;
 use rsa::traits::PublicKeyParts;
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs1KeyDer, SubjectPublicKeyInfoDer, alg_id};
@@ -72,13 +71,14 @@ pub(super) fn load(
         PrivateKeyDer::Pkcs1(key) => read_rsa(key.secret_pkcs1_der(), None),
         PrivateKeyDer::Sec1(key) => read_p521(key.secret_sec1_der()),
         key => {
-            let info =
-                PrivateKeyInfo::try_from(key.secret_der()).map_err(|_| StoreError::DamagedKey)?;
+            let info = PrivateKeyInfoRef::try_from(key.secret_der())
+                .map_err(|_| StoreError::DamagedKey)?;
+            let secret = info.private_key.as_bytes();
             match info.algorithm.oid.to_string().as_str() {
-                "1.2.840.113549.1.1.1" => read_rsa(info.private_key, None),
-                "1.2.840.113549.1.1.10" => read_rsa(info.private_key, Some(key.secret_der())),
-                "1.2.840.10045.2.1" => read_p521(info.private_key),
-                "1.3.101.113" => read_ed448(info.private_key),
+                "1.2.840.113549.1.1.1" => read_rsa(secret, None),
+                "1.2.840.113549.1.1.10" => read_rsa(secret, Some(key.secret_der())),
+                "1.2.840.10045.2.1" => read_p521(secret),
+                "1.3.101.113" => read_ed448(secret),
                 "1.2.840.10040.4.1" => return Err(StoreError::DsaKey),
                 other => {
                     return Err(StoreError::KeyType { oid: other.to_owned() });
@@ -89,15 +89,15 @@ pub(super) fn load(
 
     let key = key.ok_or(StoreError::DamagedKey)?;
     if let Secret::Rsa { key, .. } = &*key.secret {
-        check_rsa_size(key.n().bits(), weak).map_err(StoreError::KeySize)?;
+        check_rsa_size(key.n().bit_width() as usize, weak).map_err(StoreError::KeySize)?;
     }
     Ok(Arc::new(key))
 }
 
 /// `pss_key` is the PKCS8 around a key of the type RSA-PSS, whose parameters may prescribe the hash.
 fn read_rsa(der: &[u8], pss_key: Option<&[u8]>) -> Option<Key> {
-    let key = RsaPrivateKey::from_pkcs1_der(der).ok()?;
-    let public = key.to_public_key().to_pkcs1_der().ok()?;
+    let key = read_rsa_numbers(der)?;
+    let public = key.as_public_key().to_pkcs1_der().ok()?;
     let (identifier, schemes) = match pss_key {
         Some(pkcs8) => {
             let identifier = Der(pkcs8).read_sequence()?.nth(1)?.content;
@@ -114,6 +114,37 @@ fn read_rsa(der: &[u8], pss_key: Option<&[u8]>) -> Option<Key> {
         public: encode_value(SEQUENCE, &public).into(),
         schemes,
     })
+}
+
+/// Reads an `RSAPrivateKey` with two primes.
+fn read_rsa_numbers(der: &[u8]) -> Option<rsa::PrivateKey> {
+    let parts = RsaPrivateKeyRef::try_from(der).ok()?;
+    if parts.version() != Version::TwoPrime {
+        return None;
+    }
+
+    let modulus = BoxedUint::from_be_slice_vartime(parts.modulus.as_bytes());
+    let exponent = BoxedUint::from_be_slice_vartime(parts.public_exponent.as_bytes());
+    let precision = modulus.bits_precision();
+    let read_secret =
+        |number: UintRef<'_>| BoxedUint::from_be_slice(number.as_bytes(), precision).ok();
+    let private_exponent = read_secret(parts.private_exponent)?;
+    let primes = vec![read_secret(parts.prime1)?, read_secret(parts.prime2)?];
+
+    // Some generators choose primes of different lengths, which Java accepts. Such a key needs wider and slower
+    // arithmetic, so the time of a signature reveals that the lengths differ.
+    let half_bits = modulus.bit_width().div_ceil(2);
+    let key = if primes.iter().all(|prime| prime.bit_width() <= half_bits) {
+        rsa::PrivateKey::from_components(modulus, exponent, private_exponent, primes)
+    } else {
+        rsa::PrivateKey::from_components_with_wide_primes(
+            modulus,
+            exponent,
+            private_exponent,
+            primes,
+        )
+    };
+    key.ok()
 }
 
 fn pss_key_schemes(identifier: &[u8]) -> Vec<SignatureScheme> {
@@ -133,7 +164,7 @@ fn read_p521(der: &[u8]) -> Option<Key> {
     let number = Der(der).read_sequence()?.nth(1)?.content;
     let number = Some(number).filter(|number| number.len() > 64)?;
     let key = p521::ecdsa::SigningKey::from_slice(number).ok()?;
-    let point = p521::ecdsa::VerifyingKey::from(&key).to_encoded_point(false);
+    let point = key.verifying_key().to_sec1_point(false);
     Some(Key {
         secret: Arc::new(Secret::P521(key)),
         public: public_key_to_spki(&alg_id::ECDSA_P521, point),
@@ -153,7 +184,7 @@ fn read_ed448(der: &[u8]) -> Option<Key> {
 
 enum Secret {
     Rsa {
-        key: RsaPrivateKey,
+        key: rsa::PrivateKey,
         /// the same key in ring, which signs faster and in constant time
         in_ring: Option<Arc<dyn SigningKey>>,
     },
@@ -175,12 +206,8 @@ impl Secret {
                 key.choose_scheme(&[scheme])?.sign(message).ok()
             }
             Self::Rsa { key, .. } => match algorithm {
-                Algorithm::Pss { hash, salt_bytes } => {
-                    key.sign_with_rng(&mut OsRng, hash.pss(salt_bytes), &hash.digest(message)).ok()
-                }
-                Algorithm::Pkcs1(hash) => {
-                    key.sign_with_rng(&mut OsRng, hash.pkcs1(), &hash.digest(message)).ok()
-                }
+                Algorithm::Pss { hash, salt_bytes } => hash.sign_pss(key, salt_bytes, message).ok(),
+                Algorithm::Pkcs1(hash) => key.sign(hash.pkcs1(), &hash.digest(message)).ok(),
                 _ => None,
             },
             Self::P521(key) => {
@@ -233,5 +260,29 @@ impl Signer for KeySigner {
 
     fn scheme(&self) -> SignatureScheme {
         self.scheme
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::Engine;
+    use base64::engine::general_purpose::STANDARD;
+
+    use super::*;
+    use crate::tls::pkix::signature::PublicKey;
+
+    #[test]
+    fn rsa_key_with_primes_of_different_lengths_signs() {
+        let text =
+            include_str!("../../../../integration-tests/golden/certificates/unequal-primes.txt");
+        let der = STANDARD.decode(text.lines().last().unwrap()).unwrap();
+        let key = load(&PrivatePkcs1KeyDer::from(der).into(), WeakAlgorithms::default()).unwrap();
+        let public = key.public_key().unwrap();
+
+        for scheme in RSA_SCHEMES {
+            let signature = key.choose_scheme(&[scheme]).unwrap().sign(b"message").unwrap();
+            let algorithm = algorithm_of(scheme).unwrap();
+            assert!(PublicKey::read(&public).unwrap().verifies(algorithm, b"message", &signature));
+        }
     }
 }

@@ -4,8 +4,7 @@
 use aes::{Aes128, Aes192, Aes256};
 use cbc::Decryptor;
 use cbc::cipher::block_padding::Pkcs7;
-use cbc::cipher::consts::{U5, U16};
-use cbc::cipher::{BlockCipher, BlockDecryptMut, InnerIvInit, KeyInit, StreamCipher};
+use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt, InnerIvInit, KeyInit, StreamCipher};
 use des::{Des, TdesEde2, TdesEde3};
 use rc2::Rc2;
 use rc4::Rc4;
@@ -209,8 +208,9 @@ impl Cipher {
             Self::TwoKeyDes => decrypt_cbc(TdesEde2::new_from_slice(key).ok()?, iv, data),
             Self::TripleDes => decrypt_cbc(TdesEde3::new_from_slice(key).ok()?, iv, data),
             Self::Rc2(length) => decrypt_cbc(Rc2::new_with_eff_key_len(key, 8 * length), iv, data),
-            Self::Rc4Of40Bits => decrypt_stream(Rc4::<U5>::new_from_slice(key).ok()?, data),
-            Self::Rc4Of128Bits => decrypt_stream(Rc4::<U16>::new_from_slice(key).ok()?, data),
+            Self::Rc4Of40Bits | Self::Rc4Of128Bits => {
+                decrypt_stream(Rc4::new_from_slice(key).ok()?, data)
+            }
         }?;
 
         // RC4 has no padding, and one in 256 wrong keys leaves a padding that looks right.
@@ -220,13 +220,9 @@ impl Cipher {
     }
 }
 
-fn decrypt_cbc<C: BlockCipher + BlockDecryptMut>(
-    cipher: C,
-    iv: &[u8],
-    data: &[u8],
-) -> Option<Vec<u8>> {
+fn decrypt_cbc<C: BlockCipherDecrypt>(cipher: C, iv: &[u8], data: &[u8]) -> Option<Vec<u8>> {
     let decryptor = Decryptor::<C>::inner_iv_slice_init(cipher, iv).ok()?;
-    decryptor.decrypt_padded_vec_mut::<Pkcs7>(data).ok()
+    decryptor.decrypt_padded_vec::<Pkcs7>(data).ok()
 }
 
 fn decrypt_stream(mut cipher: impl StreamCipher, data: &[u8]) -> Option<Vec<u8>> {

@@ -8,9 +8,8 @@ use p256::ecdsa::signature::hazmat::PrehashSigner;
 use ring::rand::SystemRandom;
 use ring::signature as fast;
 use rsa::pkcs1::DecodeRsaPrivateKey;
-use rsa::pkcs8::PrivateKeyInfo;
-use rsa::rand_core::OsRng;
-use rsa::{Pkcs1v15Sign, Pss, RsaPrivateKey};
+use rsa::pkcs8::PrivateKeyInfoRef;
+use rsa::{Pkcs1v15Sign, Pss};
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use crate::encode::{integer, oid, sequence, value};
@@ -115,7 +114,7 @@ impl Key {
 
     pub(crate) fn sign(&self, hash: Hash, message: &[u8]) -> Vec<u8> {
         let hash = self.fit(hash);
-        let secret = PrivateKeyInfo::try_from(&self.pkcs8[..]).unwrap().private_key;
+        let secret = PrivateKeyInfoRef::try_from(&self.pkcs8[..]).unwrap().private_key.as_bytes();
         let random = SystemRandom::new();
         let with_ring = |algorithm| {
             let key = fast::EcdsaKeyPair::from_pkcs8(algorithm, &self.pkcs8, &random).unwrap();
@@ -125,8 +124,7 @@ impl Key {
             ($curve:ident, $bytes:literal, $offset:literal) => {{
                 let number = &secret[$offset..$offset + $bytes];
                 let key = $curve::ecdsa::SigningKey::from_slice(number).unwrap();
-                let mut digest = hash.digest(message);
-                digest.splice(..0, vec![0; usize::saturating_sub($bytes, digest.len())]);
+                let digest = hash.digest(message);
                 let signature: $curve::ecdsa::Signature = key.sign_prehash(&digest).unwrap();
                 signature.to_der().as_bytes().to_vec()
             }};
@@ -163,11 +161,11 @@ fn sign_rsa(secret: &[u8], hash: Hash, message: &[u8]) -> Vec<u8> {
         let signed = key.sign(padding, &SystemRandom::new(), message, &mut signature);
         return signed.map(|()| signature).unwrap();
     }
-    let (key, digest) = (RsaPrivateKey::from_pkcs1_der(secret).unwrap(), hash.digest(message));
+    let (key, digest) = (rsa::PrivateKey::from_pkcs1_der(secret).unwrap(), hash.digest(message));
     let name = match hash {
         Hash::Pss(salt) => {
-            let padding = Pss::new_with_salt::<Sha256>(salt);
-            return key.sign_with_rng(&mut OsRng, padding, &digest).unwrap();
+            let padding = Pss::<Sha256>::new_with_salt(salt);
+            return key.sign(padding, &digest).unwrap();
         }
         Hash::Sha512_256 => "2.16.840.1.101.3.4.2.6",
         Hash::Md5 => "1.2.840.113549.2.5",

@@ -2,7 +2,7 @@
 
 use p256::ecdsa::signature::hazmat::PrehashVerifier;
 use ring::signature::{self as fast, UnparsedPublicKey, VerificationAlgorithm};
-use rsa::{BigUint, Pkcs1v15Sign, Pss, RsaPublicKey};
+use rsa::{BoxedUint, Pkcs1v15Sign, Pss};
 use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 use x509_parser::prelude::{AlgorithmIdentifier, FromDer, SubjectPublicKeyInfo};
@@ -98,13 +98,44 @@ impl Hash {
         }
     }
 
-    pub(in crate::tls) fn pss(self, salt_bytes: usize) -> Pss {
+    pub(in crate::tls) fn sign_pss(
+        self,
+        key: &rsa::PrivateKey,
+        salt_bytes: usize,
+        message: &[u8],
+    ) -> rsa::Result<Vec<u8>> {
+        let digest = self.digest(message);
         match self {
-            Self::Sha1 => Pss::new_blinded_with_salt::<Sha1>(salt_bytes),
-            Self::Sha224 => Pss::new_blinded_with_salt::<Sha224>(salt_bytes),
-            Self::Sha256 => Pss::new_blinded_with_salt::<Sha256>(salt_bytes),
-            Self::Sha384 => Pss::new_blinded_with_salt::<Sha384>(salt_bytes),
-            Self::Sha512 => Pss::new_blinded_with_salt::<Sha512>(salt_bytes),
+            Self::Sha1 => key.sign(Pss::<Sha1>::new_blinded_with_salt(salt_bytes), &digest),
+            Self::Sha224 => key.sign(Pss::<Sha224>::new_blinded_with_salt(salt_bytes), &digest),
+            Self::Sha256 => key.sign(Pss::<Sha256>::new_blinded_with_salt(salt_bytes), &digest),
+            Self::Sha384 => key.sign(Pss::<Sha384>::new_blinded_with_salt(salt_bytes), &digest),
+            Self::Sha512 => key.sign(Pss::<Sha512>::new_blinded_with_salt(salt_bytes), &digest),
+        }
+    }
+
+    fn verify_pss(
+        self,
+        key: &rsa::PublicKey,
+        salt_bytes: usize,
+        message: &[u8],
+        signature: &[u8],
+    ) -> rsa::Result<()> {
+        let digest = self.digest(message);
+        match self {
+            Self::Sha1 => key.verify(Pss::<Sha1>::new_with_salt(salt_bytes), &digest, signature),
+            Self::Sha224 => {
+                key.verify(Pss::<Sha224>::new_with_salt(salt_bytes), &digest, signature)
+            }
+            Self::Sha256 => {
+                key.verify(Pss::<Sha256>::new_with_salt(salt_bytes), &digest, signature)
+            }
+            Self::Sha384 => {
+                key.verify(Pss::<Sha384>::new_with_salt(salt_bytes), &digest, signature)
+            }
+            Self::Sha512 => {
+                key.verify(Pss::<Sha512>::new_with_salt(salt_bytes), &digest, signature)
+            }
         }
     }
 }
@@ -273,12 +304,13 @@ impl<'a> PublicKey<'a> {
             return None;
         };
 
-        let [modulus, exponent] = [modulus, exponent].map(BigUint::from_bytes_be);
-        let key = RsaPublicKey::new_with_max_size(modulus, exponent, MAX_RSA_BITS).ok()?;
+        // `check_strength` refuses short keys, with a message that names their size.
+        let [modulus, exponent] = [modulus, exponent].map(read_public_number);
+        let key = rsa::PublicKey::new_with_size_limits(modulus, exponent, 1..=MAX_RSA_BITS).ok()?;
         let verified = match algorithm {
             Algorithm::Pkcs1(hash) => key.verify(hash.pkcs1(), &hash.digest(message), signature),
             Algorithm::Pss { hash, salt_bytes } => {
-                key.verify(hash.pss(salt_bytes), &hash.digest(message), signature)
+                hash.verify_pss(&key, salt_bytes, message, signature)
             }
             _ => return None,
         };
@@ -301,24 +333,30 @@ fn count_bits(number: &[u8]) -> usize {
     first.map_or(0, |at| (number.len() - at) * 8 - number[at].leading_zeros() as usize)
 }
 
+/// Drops the zeros in front, because the cost of the arithmetic grows with the length of the encoding.
+fn read_public_number(number: &[u8]) -> BoxedUint {
+    match number.iter().position(|byte| *byte != 0) {
+        Some(first) => BoxedUint::from_be_slice_vartime(&number[first..]),
+        None => BoxedUint::zero(),
+    }
+}
+
 fn verify_ecdsa(curve: Curve, point: &[u8], digest: &[u8], signature: &[u8]) -> Option<()> {
-    // The crates refuse a digest of less than half the curve's size. Zeros in front keep its value.
-    let padded = |bytes: usize| [&vec![0; bytes.saturating_sub(digest.len())], digest].concat();
     match curve {
         Curve::P256 => {
             let key = p256::ecdsa::VerifyingKey::from_sec1_bytes(point).ok()?;
             let signature = p256::ecdsa::Signature::from_der(signature).ok()?;
-            key.verify_prehash(&padded(32), &signature).ok()
+            key.verify_prehash(digest, &signature).ok()
         }
         Curve::P384 => {
             let key = p384::ecdsa::VerifyingKey::from_sec1_bytes(point).ok()?;
             let signature = p384::ecdsa::Signature::from_der(signature).ok()?;
-            key.verify_prehash(&padded(48), &signature).ok()
+            key.verify_prehash(digest, &signature).ok()
         }
         Curve::P521 => {
             let key = p521::ecdsa::VerifyingKey::from_sec1_bytes(point).ok()?;
             let signature = p521::ecdsa::Signature::from_der(signature).ok()?;
-            key.verify_prehash(&padded(66), &signature).ok()
+            key.verify_prehash(digest, &signature).ok()
         }
     }
 }
@@ -327,4 +365,54 @@ fn verify_ed448(point: &[u8], message: &[u8], signature: &[u8]) -> Option<()> {
     let key = ed448_goldilocks_plus::VerifyingKey::from_bytes(point.try_into().ok()?).ok()?;
     let signature = ed448_goldilocks_plus::Signature::try_from(signature).ok()?;
     key.verify_raw(&signature, message).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::Engine;
+    use base64::engine::general_purpose::STANDARD;
+
+    use super::*;
+
+    const SIGNATURES: &str =
+        include_str!("../../../../../integration-tests/golden/certificates/signatures.txt");
+
+    /// The generated chains cannot show a fault that signing and verifying share, because the same crates do both.
+    #[test]
+    fn signatures_of_openssl_are_verified() {
+        for line in SIGNATURES.lines().filter(|line| !line.starts_with('#')) {
+            let [kind, scheme, hash, key, signature] = Vec::from_iter(line.split(' '))[..] else {
+                panic!("a line has five fields: {line}");
+            };
+            let hash = match hash {
+                "sha1" => Hash::Sha1,
+                "sha224" => Hash::Sha224,
+                "sha256" => Hash::Sha256,
+                "sha384" => Hash::Sha384,
+                _ => Hash::Sha512,
+            };
+            let algorithm = match scheme {
+                "ecdsa" => Algorithm::Ecdsa(hash),
+                "pkcs1" => Algorithm::Pkcs1(hash),
+                _ => Algorithm::Pss { hash, salt_bytes: 11 },
+            };
+
+            let [key, signature] = [key, signature].map(|text| STANDARD.decode(text).unwrap());
+            let key = PublicKey::read(&key).unwrap();
+            assert!(key.verifies(algorithm, b"message", &signature), "{kind} {algorithm:?}");
+            assert!(!key.verifies(algorithm, b"massage", &signature), "{kind} {algorithm:?}");
+        }
+    }
+
+    #[test]
+    fn degenerate_rsa_keys_verify_nothing() {
+        let numbers: [&[u8]; 8] = [&[], &[0], &[1], &[2], &[3], &[0, 0, 5], &[1, 1], &[0xff; 40]];
+        for (modulus, exponent) in numbers.iter().flat_map(|n| numbers.map(|e| (n, e))) {
+            let key = PublicKey::Rsa { der: &[], modulus, exponent };
+            let signature = vec![1; count_bits(modulus).div_ceil(8)];
+            for algorithm in [Algorithm::Pkcs1(Hash::Sha256), Algorithm::pss(Hash::Sha256)] {
+                assert!(!key.verifies(algorithm, b"message", &signature));
+            }
+        }
+    }
 }

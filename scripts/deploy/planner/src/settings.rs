@@ -6,6 +6,7 @@ use broker_common::config::providers::Providers;
 use proto::host_port;
 use proto::java::properties::{Properties, PropertiesError, escape_value, strip_bom_to_latin_1};
 use proto::java::text::trim;
+use proto::quorum::{ClientAddress, PortKind, find_client_address};
 use proto::kafka::broker_file::BrokerFile;
 use proto::kafka::listener::split_listeners;
 use serde::{Deserialize, Serialize};
@@ -148,8 +149,14 @@ impl Settings {
         folders.into_iter().map(Into::into).collect()
     }
 
-    pub(crate) fn client_port(&self) -> &str {
-        self.get("clientPort").unwrap_or("2181")
+    /// Returns the address without TLS of the ZooKeeper server with this id.
+    pub(crate) fn client_address(&self, id: Option<i64>) -> Option<ClientAddress> {
+        let entries = self.0.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        find_client_address(entries, id, PortKind::Plain)
+    }
+
+    pub(crate) fn client_port(&self, id: Option<i64>) -> String {
+        self.client_address(id).map_or(2181, |address| address.port).to_string()
     }
 
     pub(crate) fn super_users(&self) -> impl Iterator<Item = &str> {

@@ -78,14 +78,15 @@ fn list_connections() -> Result<BTreeSet<(String, SocketAddr)>, Failure> {
 impl Host {
     pub(crate) fn list_clients(&self, run_start_s: i64) -> Result<Vec<String>, Failure> {
         let broker = self.kafka.server.settings.plain_listener().map(|(_, port)| port);
-        let zookeeper = self.zookeeper.server.settings.client_port();
+        let server = &self.zookeeper.server;
+        let zookeeper = server.settings.client_port(server.stored_id);
         let before = list_connections()?;
         std::thread::sleep(PROBE_TIME);
 
         let mut clients = self.list_refusals(run_start_s)?;
         for (port, peer) in before.intersection(&list_connections()?) {
             let address = peer.ip().to_canonical();
-            if Some(port.as_str()) == broker || (port == zookeeper && !address.is_loopback()) {
+            if Some(port.as_str()) == broker || (*port == zookeeper && !address.is_loopback()) {
                 clients.insert(format!("{address} on port {port}"));
             }
         }

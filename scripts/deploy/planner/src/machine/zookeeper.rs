@@ -9,7 +9,6 @@ use broker_common::zk::json::{LeaderAndIsr, TopicAssignment};
 use broker_common::zk::protection::apply_login_and_tls;
 use broker_common::zk::{access, json, paths};
 use proto::host_port::join_host_port;
-use proto::quorum::{PortKind, find_client_address};
 use proto_client::four_letter::{self, Limits};
 use proto_client::zk_client::{ClientConfig, ZkClient};
 use proto_status::doctor::zookeeper::{READ_TIMEOUT, SESSION_TIMEOUT, open_session};
@@ -26,9 +25,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the host and the port without TLS at which a machine reaches its server with this id.
 pub(super) fn find_local_address(settings: &Settings, id: Option<i64>) -> Option<(String, u16)> {
-    let entries = settings.0.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    let address = find_client_address(entries, id, PortKind::Plain)?;
-
+    let address = settings.client_address(id)?;
     let host = address.host.filter(|host| !is_wildcard(host));
     Some((host.unwrap_or_else(|| "127.0.0.1".to_owned()), address.port))
 }
@@ -177,6 +174,7 @@ mod tests {
         ] {
             let settings = Settings::parse("zoo.cfg", text.as_bytes()).unwrap();
             assert_eq!(find_local_address(&settings, Some(1)), Some((host.into(), 5)), "{text}");
+            assert_eq!(settings.client_port(Some(1)), "5", "{text}");
         }
     }
 }

@@ -108,9 +108,10 @@ impl Layout<'_> {
 
     fn check_server_ports(&mut self, n: usize) {
         let member = self.server_ids[n].and_then(|id| self.members.get(&id));
+        let client_port = self.settings(n, ZooKeeper).client_port(self.server_ids[n]);
         let mut ports =
             Vec::from_iter(member.map_or("2888:3888", |member| &member.ports).split(':'));
-        ports.push(self.settings(n, ZooKeeper).client_port());
+        ports.push(&client_port);
         ports.extend(self.settings(n, Kafka).plain_listener().map(|(_, port)| port));
         if self.uses_keys() {
             ports.extend(["2281", "9093"]);

@@ -285,7 +285,8 @@ fn list_ports(
     kafka: &Settings,
 ) -> BTreeSet<(&'static str, u16)> {
     let list = members::read(zookeeper);
-    let mut ports = vec![("clientPort", zookeeper.client_port())];
+    let client_port = zookeeper.client_port(id);
+    let mut ports = vec![("clientPort", client_port.as_str())];
     let mut add = |key, default| ports.push((key, zookeeper.get(key).unwrap_or(default)));
     add("secureClientPort", "");
     if !zookeeper.has("admin.enableServer", "false") {

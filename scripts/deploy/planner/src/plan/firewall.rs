@@ -32,7 +32,7 @@ impl Layout<'_> {
 
     /// Returns the ports that one machine begins to use on another in this run. A path that is in use already must not
     /// keep the user from an upgrade or a repair.
-    fn find_new_ports(&self, from: usize, to: usize) -> Vec<&str> {
+    fn find_new_ports(&self, from: usize, to: usize) -> Vec<String> {
         let is_new =
             |n| self.part(n) == Part::Joins || self.is_new(n, ZooKeeper) || self.is_new(n, Kafka);
         let is_new_path = is_new(from) || is_new(to) || self.options.restored_id.is_some();
@@ -50,6 +50,7 @@ impl Layout<'_> {
         };
         let zookeeper = self.settings(to, ZooKeeper);
         let broker = self.settings(to, Kafka);
+        let client_port = zookeeper.client_port(self.server_ids[to]);
         let mut ports = Vec::new();
 
         // A single server that grows has no quorum until it reaches the second one.
@@ -60,7 +61,7 @@ impl Layout<'_> {
 
         if is_probed(self.member_host(to)) {
             if begins_plain && !zookeeper.get("clientPortAddress").is_some_and(is_loopback) {
-                ports.push(zookeeper.client_port());
+                ports.push(&client_port);
             }
             if begins_tls {
                 ports.push("2281");
@@ -75,6 +76,6 @@ impl Layout<'_> {
         if begins_tls && is_probed(tls_address.0) {
             ports.push(tls_address.1);
         }
-        ports
+        ports.into_iter().map(str::to_owned).collect()
     }
 }

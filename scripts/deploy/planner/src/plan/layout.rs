@@ -132,8 +132,8 @@ impl<'a> Layout<'a> {
         let addresses = self.remaining().into_iter().map(|n| {
             let port = match (has_tls, self.is_new(n, ZooKeeper)) {
                 (true, _) => "2281".to_owned(),
-                (false, true) => self.new_settings(n, ZooKeeper).client_port().to_owned(),
-                (false, false) => self.settings(n, ZooKeeper).client_port().to_owned(),
+                (false, true) => self.new_settings(n, ZooKeeper).client_port(self.server_ids[n]),
+                (false, false) => self.settings(n, ZooKeeper).client_port(self.server_ids[n]),
             };
             format!("{}:{port}", self.member_host(n))
         });

@@ -46,7 +46,7 @@ impl Layout<'_> {
                 note += &format!(
                     " If it is gone for good, you can give the topic up: stop all brokers, \
                      run \"zkCli.sh -server localhost:{} deleteall {}/brokers/topics/{topic}\" on {}, and start them again.",
-                    self.machines[0].facts.zookeeper.settings.client_port(),
+                    self.machines[0].facts.zookeeper.settings.client_port(self.server_ids[0]),
                     self.settings(0, Kafka).chroot().trim_end_matches('/'),
                     self.name(0)
                 );

@@ -269,7 +269,7 @@ fn warn_of_dead_coordinator(
     let why = format!(
         "{topic}-{partition} has {what} {name}, is on broker {first}, and that broker is not alive"
     );
-    let logged = broker.coordinators.logged_dead.lock();
+    let mut logged = broker.coordinators.logged_dead.lock();
     if logged.insert(*first) {
         warn!(
             "{why}: this {word} and others wait (COORDINATOR_NOT_AVAILABLE) until broker {first} is started. If its \

@@ -28,7 +28,7 @@ use proto::kafka::messages::fetch::{
 use proto::kafka::{ErrorCode, Records, Region, Uuid};
 use tracing::{debug, warn};
 
-use super::{self, leader_of};
+use super::leader_of;
 use crate::handlers::security::access::DeniedNames;
 use crate::handlers::{Answer, Call, Handled};
 use crate::service::inquiry::clients::Direction;
@@ -308,7 +308,7 @@ impl Fetch {
             if let Some((follower, _)) = self.follower {
                 self.count(topic, one.partition, answer.records.len());
                 let adding = (!reassigned.is_empty())
-                    .then(|| reassigned.get(&records::partition(topic, one.partition)));
+                    .then(|| reassigned.get(&super::partition(topic, one.partition)));
                 if adding.flatten().is_some_and(|ids| ids.contains(&follower)) {
                     stats.all().reassignment_bytes_out.add(bytes);
                 }

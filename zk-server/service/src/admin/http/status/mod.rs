@@ -177,7 +177,7 @@ impl StatusPage {
             let mut kafka = PublicTree::read(admin, Kafka::find).await??;
             kafka.mark_silent_brokers(admin, &servers.all).await;
             kafka.cluster.runner = self.site.runner(Service::Kafka).clone();
-            let known = self.broker_addresses.lock();
+            let mut known = self.broker_addresses.lock();
             kafka.sync_addresses(&mut known);
             Some(kafka)
         };

@@ -281,6 +281,14 @@ count_jobs() {
   echo "$jobs"
 }
 
+# With huge pages, the compiler's allocator causes fewer page faults, which are costly in a virtual machine. It then needs more memory.
+use_huge_pages() { # jobs
+  local modes
+  read -r modes 2> /dev/null < /sys/kernel/mm/transparent_hugepage/enabled || return 0
+  [[ $modes = *'[madvise]'* && $(memory_kb) -ge $(($1 * 5000000)) ]] || return 0
+  export MALLOC_CONF=${MALLOC_CONF-thp:always,metadata_thp:always}
+}
+
 # Copies cargo's messages. A sentence takes the place of a killed compiler's command line, which fills a screen.
 explain_kill() { # jobs
   local line remedy='stop other programs or add swap, and run this again'
@@ -298,6 +306,7 @@ run_cargo() (
   set -o pipefail
   export CARGO_BUILD_JOBS=${CARGO_BUILD_JOBS:-$(count_jobs "$@")}
   spare_memory_on_arm "$@"
+  [[ ! $CARGO_BUILD_JOBS =~ ^[1-9][0-9]*$ ]] || use_huge_pages "$CARGO_BUILD_JOBS"
   { cargo "$@" 2>&1 >&3 3>&- | explain_kill "$CARGO_BUILD_JOBS" >&2; } 3>&1
 )
 

@@ -1,8 +1,8 @@
 """Runs the tests that cargo has built, the clients' own suites and the short endurance plans. scripts/test.sh calls it.
 
 Each process test has a process and a log of its own. Most of them wait for timeouts of the servers, so a further one starts
-whenever a core is idle. The simulations have no real clock, so they run at the lowest priority, and get the time that the
-other jobs leave. Nothing is run again: a failure is final.
+whenever a core is idle. Simulations and lints have no time limits of their own, so they run at the lowest priority, and get
+the time that the other jobs leave. Nothing is run again: a failure is final.
 
 The basic part starts every job except the clients' suites and the slow tests of long-tests.txt. A test that asks the harness
 for more than Rust and Python ends at once as deferred. The jobs that did run are recorded, and the extended part runs all
@@ -55,6 +55,8 @@ class Job:
     is_deferred: bool = False
     runs_alone: bool = False
     is_timed: bool = False
+    # Whether it is a stage of scripts/test.sh without tests. Only its exit status counts.
+    is_lint: bool = False
     process: subprocess.Popen = None
     started: float = 0
     ended: float = 0
@@ -63,7 +65,7 @@ class Job:
 
     @property
     def is_background(self) -> bool:
-        return self.stage == "simulation"
+        return self.is_lint or self.stage == "simulation"
 
 
 def executables(messages):
@@ -138,6 +140,12 @@ def find_jobs(options):
             command = [program, "--test-threads=1", "--include-ignored", "--exact", *members]
             jobs.append(Job(stage, f"{name}::{group}", command, folder))
     return [job for job in jobs if job.stage in options.stages and re.search(options.match, job.name)]
+
+
+def make_lint_job(stage: str) -> Job:
+    # It is one of the jobs in the background, so it gets one core.
+    command = ["env", "CARGO_BUILD_JOBS=1", HERE.parent / "scripts/test.sh", "--bare", stage]
+    return Job(stage, f"lints::{stage}", command, HERE.parent, is_lint=True)
 
 
 def read_long_tests():
@@ -296,8 +304,9 @@ def finish(job, progress, options):
         job.is_deferred = True
         return True
 
-    passed, failed, skipped = count_results(text)
-    if job.process.returncode != 0 or passed + skipped == 0:
+    passed, failed, skipped = (0, 0, 0) if job.is_lint else count_results(text)
+    is_empty = not job.is_lint and passed + skipped == 0
+    if job.process.returncode != 0 or is_empty:
         failed = max(failed, 1)
     job.counts = (passed, failed, skipped)
     print(f"{progress:>9} {'FAILED' if failed else 'ok':6} {job.ended - job.started:6.1f} s {job.cpu:6.1f} s of a core  {job.name}")
@@ -318,7 +327,7 @@ def choose_next(waiting: list[Job], running: list[Job], has_room: bool) -> Job |
     if first and has_room and not needs_quiet:
         return first
 
-    # A job that needs a quiet machine always finds a core without a simulation.
+    # A job that needs a quiet machine always finds a core without a job in the background.
     is_quiet_next = first is not None and (first.runs_alone or first.is_timed)
     cores = max(len(CORES) - 1, 1) if needs_quiet or is_quiet_next else len(CORES)
     if len(running) - len(foreground) >= cores:
@@ -354,7 +363,7 @@ def run(jobs, options):
 def summarize(jobs, options):
     """Writes a row for each stage: name, seconds, seconds of a core, and the passed, failed and skipped tests."""
     with (options.logs / "stages").open("a") as stages:
-        for stage in options.stages:
+        for stage in options.lints + options.stages:
             own = [job for job in jobs if job.stage == stage]
             if own:
                 seconds = max(job.ended for job in own) - min(job.started for job in own)
@@ -382,6 +391,7 @@ def main():
     parser.add_argument("messages", type=pathlib.Path, help="the output of cargo with --message-format=json")
     parser.add_argument("logs", type=pathlib.Path, help="the folder for logs")
     parser.add_argument("stages", nargs="+", choices=["unit", "simulation", "clients", "integration"])
+    parser.add_argument("--lint", dest="lints", action="append", default=[], help="also run this stage of scripts/test.sh")
     parser.add_argument("--part", choices=["basic", "extended"], help="run only this part of the jobs")
     parser.add_argument("--all", action="store_true", help="also run the ignored tests")
     parser.add_argument("--ignored", action="store_true", help="run only the ignored tests")
@@ -396,7 +406,7 @@ def main():
     found = find_jobs(options)
     if not found:
         sys.exit("no test matches")
-    jobs = choose_jobs(found, options)
+    jobs = [make_lint_job(stage) for stage in options.lints] + choose_jobs(found, options)
     started = CoreTimes.read()
     # The tests of deploy.sh all install the same packages.
     with tempfile.TemporaryDirectory(prefix="zktest-packages-") as packages:

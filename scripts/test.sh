@@ -54,7 +54,7 @@ skip_stage() { # STAGE REASON
 
 # The check of advisories needs the network, so release.sh runs it.
 stage_deny() {
-  if need_linter cargo-deny; then
+  if command -v cargo-deny > /dev/null; then
     cargo deny --locked check --hide-inclusion-graph bans licenses sources
   else
     skip_stage deny 'no cargo-deny here (cargo install --locked cargo-deny)'
@@ -62,7 +62,7 @@ stage_deny() {
 }
 
 stage_workflow() {
-  if need_linter actionlint; then
+  if command -v actionlint > /dev/null; then
     actionlint .github/workflows/*.yml
   else
     skip_stage workflow 'no actionlint here'
@@ -92,7 +92,7 @@ stage_python() (
 )
 
 # No option or variable here may make the build differ from that of a plain cargo, which would then compile everything again.
-# GNU's linker would take a seventh of the time. gcc finds mold as ld on the PATH, and does without it where it is missing.
+# Rust brings a quick linker only for x86. Elsewhere gcc finds mold as ld on the PATH, or else GNU's, which takes a seventh of the time.
 stage_build() {
   PATH=/usr/libexec/mold:$PATH run_cargo build "${whole_workspace[@]}" --message-format=json-render-diagnostics > "$logs/build.json"
 }
@@ -180,10 +180,12 @@ prerequisites() {
     case $name:$part in
       fmt:*) need_component fmt rustfmt ;;
       python:*) need_python ;;
+      deny:*) need_linter cargo-deny ;;
+      workflow:*) need_linter actionlint ;;
       shell:*) need_program shellcheck shellcheck ;;
       fuzz:*) need_program c++ g++ ;;
       clippy:*) need_component clippy clippy ;;
-      build:*) need_program mold mold ;;
+      build:*) [ "$HOSTTYPE" = x86_64 ] || need_program mold mold ;;
       clients:*) need_for_clients ;;
       integration:basic) need_standard_tools ;;
       integration:*) need_for_integration ;;
@@ -228,6 +230,11 @@ case ${1:-} in
     part=extended
     shift
     [ $# -gt 0 ] || set -- "${extended_stages[@]}"
+    ;;
+  # run_tests.py calls this for a stage without tests, whose prerequisites are installed.
+  --bare)
+    "stage_$2"
+    exit
     ;;
   --list)
     echo "$stages"
@@ -280,7 +287,13 @@ for file in stages failed skipped counts; do : > "$logs/$file"; done
 export TEST_SEED=${TEST_SEED:-$(date +%s)} TEST_BIN_DIR=$target/debug
 status=0
 for name in fmt deny python shell workflow clippy release rustdoc fuzz; do
-  ! is_chosen $name || run_stage $name || status=1
+  is_chosen $name || continue
+  # The first extended tests need a quiet machine, and mostly wait. The lints use that time.
+  if [ "$part" = extended ] && is_chosen integration; then
+    options+=(--lint "$name")
+  else
+    run_stage $name || status=1
+  fi
 done
 if is_chosen build; then
   # Without programs there is nothing to run.

@@ -121,6 +121,14 @@ fn only_simulations_get_the_lowest_priority() {
 }
 
 #[test]
+fn failed_lint_fails_the_run() {
+    let (finished, started) = run_tests(PASSES, &["--lint", "unknown"]);
+    assert!(!finished.status.success());
+    assert!(finished.stdout.contains("lints::unknown failed"), "{finished:?}");
+    assert_eq!(started, "tests usual\n");
+}
+
+#[test]
 fn all_adds_the_ignored_tests() {
     let (finished, started) = run_tests(PASSES, &["--all"]);
     finished.success();

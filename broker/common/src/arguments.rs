@@ -56,10 +56,10 @@ pub fn parse<T: Table>(tool: &Tool, args: Vec<String>) -> Result<T, i32> {
 pub fn parse_with_words<T: Table>(tool: &Tool, args: Vec<String>) -> Result<(T, Vec<String>), i32> {
     let flags = [T::flags(), vec![flags::HELP, flags::VERSION]].concat();
     let help = |about: &str| on_standard_error(&format!("{about}\n{}", usage(&flags)));
-    if args.is_empty() {
-        if let Some(about) = tool.alone {
-            return Err(help(about));
-        }
+    if args.is_empty()
+        && let Some(about) = tool.alone
+    {
+        return Err(help(about));
     }
 
     let given = match ParsedArgs::parse(&flags, args) {

@@ -150,6 +150,8 @@ impl MetaProperties {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn parse_for(owner: Owner, text: &str) -> Result<MetaProperties, MetaError> {
@@ -159,13 +161,13 @@ mod tests {
     #[test]
     fn each_kind_of_server_opens_only_its_own_folders() {
         assert!(parse_for(Owner::Broker, "broker.id=1").is_ok());
-        assert!(matches!(parse_for(Owner::Node, "broker.id=1"), Err(MetaError::OfBroker(_))));
-        assert!(matches!(parse_for(Owner::Broker, "version=quorum-1"), Err(MetaError::OfNode(_))));
+        assert_matches!(parse_for(Owner::Node, "broker.id=1"), Err(MetaError::OfBroker(_)));
+        assert_matches!(parse_for(Owner::Broker, "version=quorum-1"), Err(MetaError::OfNode(_)));
 
         for owner in [Owner::Broker, Owner::Node] {
-            assert!(matches!(parse_for(owner, "version=1"), Err(MetaError::KRaft(_))));
+            assert_matches!(parse_for(owner, "version=1"), Err(MetaError::KRaft(_)));
             let later = parse_for(owner, "version=quorum-2");
-            assert!(matches!(later, Err(MetaError::UnknownVersion { .. })));
+            assert_matches!(later, Err(MetaError::UnknownVersion { .. }));
         }
     }
 

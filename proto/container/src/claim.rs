@@ -14,7 +14,7 @@
 #![allow(clippy::disallowed_methods, reason = "a driver: sets the process up")]
 
 use std::ffi::{OsStr, OsString};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;

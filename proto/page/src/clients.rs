@@ -288,6 +288,8 @@ impl ClientList {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -307,7 +309,7 @@ mod tests {
     fn missing_report_is_not_an_empty_one() {
         let list = ClientList::merge(vec![(1, Ok(Report::default())), (2, Err(Absence::NoList))]);
         assert!(list.notes[0].starts_with("The clients of broker 2 are unknown."));
-        assert!(matches!(list.page(&Query::parse(&[], false), 0).facts[0].1, Cell::Unknown));
+        assert_matches!(list.page(&Query::parse(&[], false), 0).facts[0].1, Cell::Unknown);
         assert!(!ClientList::merge(Vec::new()).is_complete);
     }
 }

@@ -257,6 +257,8 @@ fn replica_counts(id: i32, rated: &[Rated<'_>]) -> [Cell; 3] {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proto_runtime::process::runner::Runner;
     use proto_status::cluster::State;
 
@@ -329,7 +331,7 @@ mod tests {
             add_brokers(&cluster, &Query::parse(&[], false), &servers, &mut page);
             let commands = page.findings.iter().map(|one| one.command.as_str());
             assert_eq!(commands.collect::<Vec<_>>(), expected);
-            assert!(matches!(&page.facts[0], ("Brokers up", Cell::Text(up)) if up == "1 of 5"));
+            assert_matches!(&page.facts[0], ("Brokers up", Cell::Text(up)) if up == "1 of 5");
         }
     }
 }

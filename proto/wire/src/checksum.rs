@@ -21,7 +21,6 @@ pub fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
 /// The crate `crc32c` first aligns its input byte by byte, and divides it into streams. Neither pays for a sensor's batch.
 #[cfg(target_arch = "x86_64")]
 #[allow(unsafe_code, reason = "the instructions are optional in x86-64")]
-#[allow(unused_unsafe, reason = "the intrinsics are unsafe in Rust 1.85")]
 mod x86 {
     use std::arch::x86_64::{_mm_crc32_u8, _mm_crc32_u64};
 
@@ -37,21 +36,16 @@ mod x86 {
         is_x86_feature_detected!("sse4.2").then(|| unsafe { append_words(crc, bytes) })
     }
 
-    /// # Safety
-    ///
-    /// The processor must have SSE 4.2.
     #[target_feature(enable = "sse4.2")]
-    unsafe fn append_words(crc: u32, mut bytes: &[u8]) -> u32 {
+    fn append_words(crc: u32, mut bytes: &[u8]) -> u32 {
         let mut wide = u64::from(!crc);
         while let Some((word, rest)) = bytes.split_first_chunk() {
-            // SAFETY: as for this function.
-            wide = unsafe { _mm_crc32_u64(wide, u64::from_le_bytes(*word)) };
+            wide = _mm_crc32_u64(wide, u64::from_le_bytes(*word));
             bytes = rest;
         }
         let mut crc = wide as u32;
         for &byte in bytes {
-            // SAFETY: as for this function.
-            crc = unsafe { _mm_crc32_u8(crc, byte) };
+            crc = _mm_crc32_u8(crc, byte);
         }
         !crc
     }
@@ -61,7 +55,6 @@ mod x86 {
 /// extension that a Raspberry Pi 4 lacks.
 #[cfg(target_arch = "aarch64")]
 #[allow(unsafe_code, reason = "the instructions are optional in ARMv8.0")]
-#[allow(unused_unsafe, reason = "the intrinsics are unsafe in Rust 1.85")]
 mod arm {
     use std::arch::aarch64::{__crc32cb, __crc32cd};
     use std::arch::is_aarch64_feature_detected;
@@ -72,20 +65,15 @@ mod arm {
         is_aarch64_feature_detected!("crc").then(|| unsafe { append_words(crc, bytes) })
     }
 
-    /// # Safety
-    ///
-    /// The processor must have the extension `crc`.
     #[target_feature(enable = "crc")]
-    unsafe fn append_words(crc: u32, mut bytes: &[u8]) -> u32 {
+    fn append_words(crc: u32, mut bytes: &[u8]) -> u32 {
         let mut crc = !crc;
         while let Some((word, rest)) = bytes.split_first_chunk() {
-            // SAFETY: as for this function.
-            crc = unsafe { __crc32cd(crc, u64::from_le_bytes(*word)) };
+            crc = __crc32cd(crc, u64::from_le_bytes(*word));
             bytes = rest;
         }
         for &byte in bytes {
-            // SAFETY: as for this function.
-            crc = unsafe { __crc32cb(crc, byte) };
+            crc = __crc32cb(crc, byte);
         }
         !crc
     }

@@ -254,6 +254,7 @@ async fn run_timers<M: Machine>(coordinator: Weak<Coordinator<M>>) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::sync::mpsc;
 
     use super::*;
@@ -372,7 +373,7 @@ mod tests {
             groups.submit_request(|coordinator, now, token| commit(coordinator, now, token, "c"));
         release.send(()).unwrap();
         for reply in [both.join().unwrap(), last] {
-            assert!(matches!(reply.await, Ok(Reply::Commit(_))));
+            assert_matches!(reply.await, Ok(Reply::Commit(_)));
         }
         order.extend(appended.try_iter().map(|batch| topic(&batch)));
         assert_eq!(order, ["a", "b", "c"]);

@@ -21,7 +21,6 @@ pub(super) struct Group {
 }
 
 #[derive(Debug)]
-#[allow(clippy::large_enum_variant, reason = "Clippy 1.85 takes the second variant for empty")]
 pub(super) enum Membership {
     Classic(ClassicGroup),
     ServerAssigned(ServerAssignedGroup),

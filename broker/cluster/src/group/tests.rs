@@ -3,6 +3,7 @@
 mod commits;
 mod transactions;
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
@@ -265,7 +266,7 @@ fn a_lone_member_leads_and_gets_what_it_assigns() {
     let token = w.sync("c-id1", 1, &[("c-id1", "mine")]);
     assert_eq!(w.synced(token).assignment, "mine");
     assert_eq!(w.state(), "Stable");
-    assert!(matches!(&w.log[..], [Record::Group { value: Some(g), .. }] if g.generation == 1));
+    assert_matches!(&w.log[..], [Record::Group { value: Some(g), .. }] if g.generation == 1);
 }
 
 #[test]
@@ -348,9 +349,7 @@ fn a_silent_member_is_removed_after_its_session_timeout() {
     w.wait(10_000);
     assert_eq!(w.state(), "Empty");
     assert_eq!(w.heartbeat(&id, 1), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert!(
-        matches!(w.log.last(), Some(Record::Group { value: Some(g), .. }) if g.members.is_empty())
-    );
+    assert_matches!(w.log.last(), Some(Record::Group { value: Some(g), .. }) if g.members.is_empty());
 }
 
 #[test]
@@ -514,7 +513,7 @@ fn offsets_are_committed_and_expire() {
     w.wait(2 * 3_600_000);
     assert_eq!(w.committed(), None);
     assert_eq!(w.state(), "Dead");
-    assert!(matches!(w.log.last(), Some(Record::Group { value: None, .. })), "a tombstone");
+    assert_matches!(w.log.last(), Some(Record::Group { value: None, .. }), "a tombstone");
 }
 
 #[test]
@@ -530,10 +529,8 @@ fn offsets_go_with_their_partitions() {
     w.coordinator.on_partitions_deleted(w.now, &[gone.clone()].into());
     w.settle();
     assert_eq!(w.committed(), None);
-    assert!(
-        matches!(w.log.last(), Some(Record::Offset { at, value: None, .. }) if *at == gone),
-        "a tombstone"
-    );
+    assert_matches!(w.log.last(), Some(Record::Offset { at, value: None, .. }) if *at == gone,
+        "a tombstone");
     assert_eq!(w.state(), "Stable");
 }
 

@@ -155,6 +155,8 @@ pub async fn read_election_facts(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use broker_common::ids::ControllerEpoch;
 
     use super::*;
@@ -186,15 +188,15 @@ mod tests {
     fn decision_does_not_replace_a_leader_that_was_elected_meanwhile() {
         let next = elect(1).apply(&state(-1, 4), SEEN).unwrap().unwrap();
         assert_eq!((next.leader_epoch, next.isr), (LeaderEpoch(5), vec![BrokerId(1)]));
-        assert!(matches!(elect(1).apply(&state(3, 5), SEEN), Err(DecisionError::Changed)));
-        assert!(matches!(elect(3).apply(&state(3, 5), SEEN), Ok(None)));
+        assert_matches!(elect(1).apply(&state(3, 5), SEEN), Err(DecisionError::Changed));
+        assert_matches!(elect(3).apply(&state(3, 5), SEEN), Ok(None));
     }
 
     #[test]
     fn replica_that_has_left_the_isr_is_not_elected_as_in_sync() {
         let decision =
             Decision::Elect { leader: BrokerId(1), latest_epoch: SEEN, is_in_sync: true };
-        assert!(matches!(decision.apply(&state(3, 4), SEEN), Err(DecisionError::Changed)));
+        assert_matches!(decision.apply(&state(3, 4), SEEN), Err(DecisionError::Changed));
     }
 
     #[test]
@@ -202,7 +204,7 @@ mod tests {
         let hold = Decision::Hold { replicas: BrokerId::list(&[1, 3]) };
         let held = hold.apply(&state(3, 4), SEEN).unwrap().unwrap();
         assert!(held.reports.is_held && held.isr.is_empty() && held.leader == NO_LEADER);
-        assert!(matches!(hold.apply(&held, SEEN), Ok(None)));
+        assert_matches!(hold.apply(&held, SEEN), Ok(None));
 
         let next = elect(1).apply(&held, SEEN).unwrap().unwrap();
         assert_eq!(next.leader_epoch, LeaderEpoch(1005));

@@ -458,12 +458,12 @@ impl LogElections {
             Ok::<_, Error>(())
         };
 
-        if let Err(error) = advance.await {
-            if client.state().is_alive() {
-                warn!(
-                    "{path} cannot be written: {error}. Until it is, a start does not notice an older copy of a disk"
-                );
-            }
+        if let Err(error) = advance.await
+            && client.state().is_alive()
+        {
+            warn!(
+                "{path} cannot be written: {error}. Until it is, a start does not notice an older copy of a disk"
+            );
         }
     }
 }

@@ -280,6 +280,7 @@ fn truncate(log: &mut Log, offset: i64, now_ms: i64) -> Result<(), LogError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use broker_common::clock::Clock;
@@ -428,7 +429,7 @@ mod tests {
             follow(&mut shard, &partition, leader_epoch);
             fetcher.follow(partition.clone(), leader_epoch);
             let requests = fetcher.next_requests(&mut shard, 0);
-            assert!(matches!(requests[..], [Request::EndOfEpoch { .. }]), "{requests:?}");
+            assert_matches!(requests[..], [Request::EndOfEpoch { .. }], "{requests:?}");
             let answer = Ok(LeaderAnswer::EndOfEpoch { epoch: 7, end: 2 });
             fetcher.on_offset_answer(partition.clone(), answer, &mut shard, 0);
             let next_offset = |fetcher: &mut SimFetcher, shard: &mut SimShard| {

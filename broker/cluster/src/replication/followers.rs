@@ -198,11 +198,11 @@ impl Followers {
 
     /// Makes the next request remove a partition from the fetch session.
     fn remove_from_session(&mut self, partition: &TopicPartition) {
-        if let Some(followed) = self.partitions.get_mut(partition) {
-            if followed.requested.take().is_some() {
-                self.in_session -= 1;
-                self.forgotten.push((partition.clone(), followed.topic_id));
-            }
+        if let Some(followed) = self.partitions.get_mut(partition)
+            && followed.requested.take().is_some()
+        {
+            self.in_session -= 1;
+            self.forgotten.push((partition.clone(), followed.topic_id));
         }
     }
 

@@ -57,10 +57,10 @@ pub(super) async fn query_leader(
         asked.into_iter().partition(|asked| asked.question == Question::Bounds);
 
     let mut answers = Vec::new();
-    if !ends.is_empty() {
-        if let Some(version) = versions.offset_for_leader_epoch {
-            answers = ask_epochs(connection, version, replica, &ends).await?;
-        }
+    if !ends.is_empty()
+        && let Some(version) = versions.offset_for_leader_epoch
+    {
+        answers = ask_epochs(connection, version, replica, &ends).await?;
     }
     if !bounds.is_empty() {
         answers.extend(ask_bounds(connection, versions.list_offsets, replica, &bounds).await?);

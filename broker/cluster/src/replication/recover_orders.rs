@@ -154,11 +154,9 @@ impl ReplicaManager {
         if let Some(stray) = stray {
             logs.take_back(partition, stray).await??;
         }
-        if has_folder {
-            if let Some(id) = assigned.id_text() {
-                self.forget_role(partition);
-                logs.set_topic_id(partition, &id).await??;
-            }
+        if has_folder && let Some(id) = assigned.id_text() {
+            self.forget_role(partition);
+            logs.set_topic_id(partition, &id).await??;
         }
 
         self.open_unassigned(logs, assigned, config).await

@@ -503,10 +503,10 @@ impl ReplicaManager {
         let stopped = StopOrder::from_request(request);
         let codes = join_bounded(stopped.iter().map(|one| self.stop(one, kept)).collect()).await;
         let deleted = stopped.iter().any(|one| one.delete);
-        if let Some(logs) = self.logs.read().await.as_ref() {
-            if deleted {
-                logs.forget_deleted().await;
-            }
+        if let Some(logs) = self.logs.read().await.as_ref()
+            && deleted
+        {
+            logs.forget_deleted().await;
         }
 
         let done = stopped.iter().zip(&codes).filter(|(_, code)| **code == ErrorCode::NONE);

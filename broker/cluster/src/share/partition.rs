@@ -272,10 +272,10 @@ impl SharePartition {
             }
             let number = waiter.ticket;
             debug_assert!(result.is_err() || number < self.confirmed, "a later write is committed");
-            if result.is_err() {
-                if let Some(window) = window.as_mut() {
-                    window.cancel(number);
-                }
+            if result.is_err()
+                && let Some(window) = window.as_mut()
+            {
+                window.cancel(number);
             }
             let ticket = Ticket { key, number };
             ctx.effects.push(Effect::Confirmed(ticket, result.clone()));

@@ -153,11 +153,9 @@ impl TransactionCoordinator {
         };
         let state = &transaction.state;
         let is_done = state.partitions.is_empty() && !transaction.is_writing;
-        if is_done {
-            if let Some(commit) = state.status.pending_decision() {
-                let next = state.completed(commit, self.now.wall_ms);
-                self.write(id, next, Step::Complete);
-            }
+        if is_done && let Some(commit) = state.status.pending_decision() {
+            let next = state.completed(commit, self.now.wall_ms);
+            self.write(id, next, Step::Complete);
         }
     }
 

@@ -41,10 +41,10 @@ impl ProducerIds {
     /// Reserves a block if none is left, as Java does at start, so that producers can start while ZooKeeper is away.
     pub async fn prefetch_block(&self) {
         let mut left = self.left.lock().await;
-        if left.is_empty() {
-            if let Some(block) = self.source.reserve().await {
-                *left = block;
-            }
+        if left.is_empty()
+            && let Some(block) = self.source.reserve().await
+        {
+            *left = block;
         }
     }
 

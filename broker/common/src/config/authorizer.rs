@@ -77,11 +77,9 @@ impl AccessRules {
         let has_tls =
             ["", "authorizer."].map(|prefix| format!("{prefix}zookeeper.ssl.client.enable"));
         let has_tls = has_tls.iter().any(|key| is_word(text(key), "true"));
-        if has_tls {
-            if let Some(name) = own_tls {
-                let why = "ACLs are read with the broker's own TLS: give the key without authorizer. this value";
-                return invalid(name, why.to_owned());
-            }
+        if has_tls && let Some(name) = own_tls {
+            let why = "ACLs are read with the broker's own TLS: give the key without authorizer. this value";
+            return invalid(name, why.to_owned());
         }
 
         let is_on = |key: &str| match text(key) {

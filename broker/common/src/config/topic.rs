@@ -264,12 +264,11 @@ impl TopicConfig {
 
         let lag = |name: &str| overrides.get(name).and_then(|text| trim(text).parse::<i64>().ok());
         if let (Some(min), Some(max)) = (lag("min.compaction.lag.ms"), lag("max.compaction.lag.ms"))
+            && min > max
         {
-            if min > max {
-                return Err(TopicRefusal::Whole(format!(
-                    "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})"
-                )));
-            }
+            return Err(TopicRefusal::Whole(format!(
+                "conflict topic config setting min.compaction.lag.ms ({min}) > max.compaction.lag.ms ({max})"
+            )));
         }
 
         if overrides.get("remote.storage.enable").is_some_and(|v| is_word(trim(v), "true")) {

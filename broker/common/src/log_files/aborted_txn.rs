@@ -20,7 +20,7 @@ impl AbortedTxn {
             out.copy_from_slice(&e[2 + 8 * i..10 + 8 * i]);
             i64::from_be_bytes(out)
         };
-        let entries = bytes.chunks_exact(Self::BYTES).map(|e| Self {
+        let entries = bytes.as_chunks::<{ Self::BYTES }>().0.iter().map(|e| Self {
             producer_id: field(e, 0),
             first_offset: field(e, 1),
             last_offset: field(e, 2),

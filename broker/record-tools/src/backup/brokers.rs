@@ -327,10 +327,10 @@ impl Brokers {
         fetch_offset: i64,
         max_bytes: i32,
     ) -> Result<Option<Bytes>, BackupError> {
-        if let Some((offset, bytes)) = self.prefetched.remove(partition) {
-            if offset == fetch_offset {
-                return Ok(Some(bytes));
-            }
+        if let Some((offset, bytes)) = self.prefetched.remove(partition)
+            && offset == fetch_offset
+        {
+            return Ok(Some(bytes));
         }
 
         let fetched = self.retry(async |this| {

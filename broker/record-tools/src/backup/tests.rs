@@ -1,6 +1,7 @@
 //! A small backup, cut at every byte and with every bit flipped.
 #![allow(clippy::disallowed_methods, reason = "a test with files")]
 
+use std::assert_matches;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -174,7 +175,7 @@ fn interrupted_first_run_is_incomplete() {
     let dir = tempfile::tempdir().unwrap();
     Backup::open_to_write(dir.path()).unwrap().begin_run().unwrap();
     let refused = verify::run(&mut Backup::open_to_read(dir.path()).unwrap()).unwrap_err();
-    assert!(matches!(refused, super::error::BackupError::Incomplete { .. }), "{refused}");
+    assert_matches!(refused, super::error::BackupError::Incomplete { .. }, "{refused}");
 }
 
 #[test]

@@ -207,10 +207,10 @@ fn formatter_properties(
     }
 
     let prints_checksums = class.is_some_and(|class| class.ends_with("ChecksumMessageFormatter"));
-    if let Some(topic) = set.get("topic") {
-        if prints_checksums {
-            properties.insert("topic".to_owned(), topic.to_owned());
-        }
+    if let Some(topic) = set.get("topic")
+        && prints_checksums
+    {
+        properties.insert("topic".to_owned(), topic.to_owned());
     }
 
     set.finish()?;

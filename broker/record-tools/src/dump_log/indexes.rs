@@ -29,7 +29,7 @@ pub(super) struct Indexes {
 
 /// Entries of `N` bytes: a number of `M`, and the offset that belongs to it.
 fn entries<const N: usize>(bytes: &[u8]) -> impl Iterator<Item = &[u8; N]> {
-    bytes.chunks_exact(N).filter_map(|entry| entry.first_chunk())
+    bytes.as_chunks::<N>().0.iter().filter_map(|entry| entry.first_chunk())
 }
 
 fn i32_at(entry: &[u8], at: usize) -> i32 {
@@ -65,7 +65,7 @@ impl Indexes {
     fn check(&self, path: &Path, bytes: &[u8], size: usize, last: Option<i64>) -> Result<(), Stop> {
         let name = absolute(path);
         let base = base_offset_of(path)?;
-        if bytes.len() % size != 0 {
+        if !bytes.len().is_multiple_of(size) {
             return Err(Stop::File(Failure(format!(
                 "Index file {name} is corrupt, found {} bytes which is neither positive nor a multiple of {size}",
                 bytes.len()

@@ -105,6 +105,8 @@ impl Lifecycle {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -121,7 +123,7 @@ mod tests {
         let mut life = Lifecycle::new(1000);
         life.on_event(Seen::Connected, 100);
         let taken = |lives| Seen::Taken { by: "by h:9092".into(), lives };
-        assert!(matches!(life.on_event(taken(false), 200), Next::RegisterAfter { .. }));
+        assert_matches!(life.on_event(taken(false), 200), Next::RegisterAfter { .. });
         let refused = |next| matches!(next, Next::Refuse(why) if why.contains("by h:9092"));
         assert!(refused(life.on_event(taken(false), 1100)));
         let mut life = Lifecycle::new(1000);
@@ -135,7 +137,7 @@ mod tests {
         life.on_event(Seen::Connected, 0);
         for now in [0, 99_999] {
             let next = life.on_event(Seen::Refused("no node".into()), now);
-            assert!(matches!(next, Next::RegisterAfter { ms: 1000, .. }));
+            assert_matches!(next, Next::RegisterAfter { ms: 1000, .. });
         }
         assert_eq!(life.on_event(Seen::Registered, 100_000), Next::Serve);
     }
@@ -148,6 +150,6 @@ mod tests {
         life.on_event(Seen::Ended, 0);
         life.on_event(Seen::Connected, 0);
         let taken = Seen::Taken { by: "by h:9092".into(), lives: true };
-        assert!(matches!(life.on_event(taken, 99_999), Next::RegisterAfter { .. }));
+        assert_matches!(life.on_event(taken, 99_999), Next::RegisterAfter { .. });
     }
 }

@@ -253,6 +253,8 @@ fn count(state: SessionState, metrics: &Metrics) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -263,9 +265,7 @@ mod tests {
         }
 
         let first = state.take_first(Instant::now());
-        assert!(
-            matches!(first, Some(SessionEvent::TopicsChanged(topics, _)) if topics == ["a", "b"])
-        );
+        assert_matches!(first, Some(SessionEvent::TopicsChanged(topics, _)) if topics == ["a", "b"]);
         assert_eq!(Vec::from_iter(state.paths.keys()), [paths::BROKER_IDS, paths::TOPICS]);
     }
 
@@ -279,11 +279,9 @@ mod tests {
         state.waiters.push_back((now, oneshot::channel().0));
         state.paths.insert(paths::BROKER_IDS.to_owned(), now + PAUSE_PER_CHILD);
 
-        assert!(matches!(state.take_first(now), Some(SessionEvent::Changed(..))));
+        assert_matches!(state.take_first(now), Some(SessionEvent::Changed(..)));
         let second = state.take_first(now);
-        assert!(
-            matches!(second, Some(SessionEvent::WaiterDue(_, folders)) if folders == [paths::CONFIG_CHANGES])
-        );
+        assert_matches!(second, Some(SessionEvent::WaiterDue(_, folders)) if folders == [paths::CONFIG_CHANGES]);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Followers that fetch: what their position brings about, and what they are answered.
 
+use std::assert_matches;
+
 use broker_common::ids::{BrokerId, LeaderEpoch, PartitionEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::log::LogConfig;
@@ -140,9 +142,7 @@ async fn a_follower_that_is_behind_leaves_and_comes_back() {
     request.timeout_ms = 60_000;
     client.send(9, &request).await;
     let leave = next(&mut wanted).await;
-    assert!(
-        matches!(&leave.proposal.change, ChangeKind::Leave(gone) if gone[0].replica == BrokerId(2))
-    );
+    assert_matches!(&leave.proposal.change, ChangeKind::Leave(gone) if gone[0].replica == BrokerId(2));
     assert_eq!(leave.proposal.isr, [BrokerId(1)]);
     confirm(&server, leave).await;
     let code = |done: &proto::kafka::messages::produce::ProduceResponse| {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "tests damage files on purpose")]
 
+use std::assert_matches;
 use std::fs::OpenOptions;
 use std::path::Path;
 
@@ -380,7 +381,7 @@ fn a_retry_is_answered_with_the_first_offset() {
     assert_eq!(send(2).unwrap().first_offset, 2);
     let again = send(0).unwrap();
     assert!(again.duplicate && again.first_offset == 0 && again.last_offset == 1);
-    assert!(matches!(send(9), Err(LogError::OutOfOrderSequence(_))));
+    assert_matches!(send(9), Err(LogError::OutOfOrderSequence(_)));
     assert_eq!(log.log_end(), 4);
 }
 
@@ -477,10 +478,10 @@ fn a_follower_keeps_bytes_and_epochs() {
     assert_eq!(follower.leader_epochs(), leader.leader_epochs());
     assert_eq!(follower.leader_epochs().len(), 3);
     assert!(follower.segment_count() > 1);
-    assert!(matches!(
+    assert_matches!(
         append_fetched(&mut follower, &bytes, NOW),
         Err(LogError::UnexpectedOffset { .. })
-    ));
+    );
     truncate_to(&mut follower, 11, NOW).unwrap();
     assert_eq!(follower.latest_epoch(), Some(LeaderEpoch(1)));
     follower.set_high_watermark(5);
@@ -504,7 +505,7 @@ fn only_a_leader_refuses_a_batch_that_is_larger_than_a_segment() {
 
     let refused =
         log.append_as_leader(&large(0), Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new());
-    assert!(matches!(refused, Err(LogError::LargerThanSegment { .. })));
+    assert_matches!(refused, Err(LogError::LargerThanSegment { .. }));
 }
 
 /// After DeleteRecords the leader's log may begin inside a batch.
@@ -544,7 +545,7 @@ fn after_a_failed_write_nothing_is_appended() {
     log.poison_on_error::<()>(Err(std::io::Error::other("disk gone"))).unwrap_err();
     let bytes = batch(&[vec![2]], NOW, BatchOptions::default());
     let again = log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new());
-    assert!(matches!(again, Err(LogError::Poisoned { .. })));
+    assert_matches!(again, Err(LogError::Poisoned { .. }));
     assert!(log.close(NOW).is_err(), "such a log is not closed cleanly");
     let log = reload(dir.path());
     assert_eq!(log.log_end(), 1);

@@ -1,5 +1,6 @@
 //! Shards with real threads and files: append, fetch that waits, restart, locks and ids.
 
+use std::assert_matches;
 use std::path::PathBuf;
 use std::task::Poll;
 use std::time::Duration;
@@ -141,7 +142,7 @@ fn appends_that_come_together_are_answered_one_by_one() {
             let done = append.wait().await.unwrap();
             let offset = |i: usize| done[i].result.as_ref().map(|info| info.first_offset);
             assert_eq!((offset(0).unwrap(), offset(1).unwrap()), (n / 2, n));
-            assert!(matches!(offset(2), Err(LogError::NotHere { .. })));
+            assert_matches!(offset(2), Err(LogError::NotHere { .. }));
             assert!(done[1].offsets.high_watermark > n);
         }
     });
@@ -203,7 +204,7 @@ fn records_survive_a_restart_and_a_deletion_does_too() {
         assert!(manager.delete(tp(3)).await.unwrap().unwrap());
         assert!(!manager.delete(tp(9)).await.unwrap().unwrap());
         let gone = manager.shards().read(vec![read(3, 0)], None).await.unwrap().pop().unwrap();
-        assert!(matches!(gone, Err(LogError::NotHere { .. })));
+        assert_matches!(gone, Err(LogError::NotHere { .. }));
     });
     manager.close(BrokerEpoch(7));
     let text = std::fs::read_to_string(dir.path().join(".kafka_cleanshutdown")).unwrap();
@@ -216,7 +217,7 @@ fn records_survive_a_restart_and_a_deletion_does_too() {
     run(async {
         let not_leader =
             manager.shards().read(vec![read(0, 0)], None).await.unwrap().pop().unwrap();
-        assert!(matches!(not_leader, Err(LogError::NotHere { .. })), "no leader is assigned yet");
+        assert_matches!(not_leader, Err(LogError::NotHere { .. }), "no leader is assigned yet");
         lead(&manager, 0).await;
         assert_eq!(append(manager.shards(), 0, b"y").await, 10);
         let plan =
@@ -265,7 +266,7 @@ fn a_fetch_waits_for_data_in_one_shard_or_in_two() {
             Ok(())
         });
         steps_down.await.unwrap().unwrap();
-        assert!(matches!(waits.await.unwrap()[0], Err(LogError::NotHere { .. })));
+        assert_matches!(waits.await.unwrap()[0], Err(LogError::NotHere { .. }));
     });
     manager.close(BrokerEpoch::NONE);
 }
@@ -339,7 +340,7 @@ fn cancelled_deletion_completes_when_it_is_repeated() {
         assert!(deletion.is_pending());
         drop(release);
         let asked = manager.shards().run_on(tp(0), |_| Ok(())).await.unwrap();
-        assert!(matches!(asked, Err(LogError::NotHere { .. })));
+        assert_matches!(asked, Err(LogError::NotHere { .. }));
         assert!(manager.delete(tp(0)).await.unwrap().unwrap());
         assert!(!dir.path().join("t-0").exists());
         assert!(!manager.delete(tp(0)).await.unwrap().unwrap());
@@ -427,7 +428,7 @@ fn partition_is_not_recreated_while_a_full_disk_keeps_its_checkpoints() {
 
         let create = |partition| manager.create(tp(partition), None, true, LogConfig::default());
         let refused = create(0).await.unwrap();
-        assert!(matches!(refused, Err(LogError::Io(error)) if crate::log::file::is_full(&error)));
+        assert_matches!(refused, Err(LogError::Io(error)) if crate::log::file::is_full(&error));
         create(1).await.unwrap().unwrap();
 
         std::fs::remove_file(&temporary).unwrap();
@@ -453,7 +454,7 @@ fn epochs_of_readers_are_checked() {
         let queries = vec![(tp(0), OffsetQuery::Latest(Isolation::HighWatermark), None)];
         let found =
             manager.shards().list_offsets(queries, false).await.unwrap().pop().unwrap().unwrap();
-        assert!(matches!(found, OffsetsFound::One(Some(t)) if t.offset == 0));
+        assert_matches!(found, OffsetsFound::One(Some(t)) if t.offset == 0);
     });
     manager.close(BrokerEpoch::NONE);
 }
@@ -572,7 +573,7 @@ fn a_directory_that_cannot_be_used_is_left_out() {
         assert_eq!(refused.code(), ErrorCode::KAFKA_STORAGE_ERROR);
         assert!(!paths[1].join("t-0").exists());
         let deleted = manager.delete(tp(0)).await.unwrap();
-        assert!(matches!(deleted, Err(LogError::Offline { .. })));
+        assert_matches!(deleted, Err(LogError::Offline { .. }));
         make(1, true).await.unwrap().unwrap();
         make(1, false).await.unwrap().unwrap();
         assert!(paths[1].join("t-1").exists());

@@ -218,10 +218,10 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         );
     } else if options.execute {
         requests::execute(&cluster, &plan).await?;
-        if let Some(mut damage) = lost_ranges {
-            if !damage.give_up().await || damage.print_damage() {
-                return Ok(1);
-            }
+        if let Some(mut damage) = lost_ranges
+            && (!damage.give_up().await || damage.print_damage())
+        {
+            return Ok(1);
         }
         println!("Done.");
     } else {

@@ -15,7 +15,7 @@ pub(super) const BROKER_COUNT: usize = 30;
 pub(super) const ZNODES: usize = 1_000_000;
 
 /// Time limit of the steps that prepare a job.
-pub(super) const SETUP_TIMEOUT: Duration = Duration::from_secs(900);
+pub(super) const SETUP_TIMEOUT: Duration = Duration::from_mins(15);
 pub(super) const JOB_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Clone, Copy)]

@@ -3,6 +3,7 @@
 //! turns with a lock.
 #![allow(clippy::disallowed_methods, reason = "drives real servers with threads and clocks")]
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -70,7 +71,7 @@ impl Load {
                 .and_then(|mut client| {
                     for path in ["/load", BEAT, LOCK] {
                         let err = client.create(path, 0)?;
-                        assert!(matches!(err, 0 | NODE_EXISTS), "create {path}: {err}");
+                        assert_matches!(err, 0 | NODE_EXISTS, "create {path}: {err}");
                     }
                     client.close();
                     Ok(())

@@ -1,6 +1,7 @@
 //! The election of the controller, with a real ZooKeeper.
 #![allow(clippy::disallowed_methods, reason = "a test")]
 
+use std::assert_matches;
 use std::time::Duration;
 
 use broker::membership::controller_watch::DeadController;
@@ -25,7 +26,7 @@ async fn second_successor_leaves_the_new_controller_in_place() {
     };
     let ((former, _events), (slower, _more_events)) = (connect().await, connect().await);
     let elected = try_become_controller(&former, BrokerId(1), 0, None).await.unwrap();
-    assert!(matches!(elected, ElectionResult::Here { epoch: ControllerEpoch(1), .. }));
+    assert_matches!(elected, ElectionResult::Here { epoch: ControllerEpoch(1), .. });
     let dead = DeadController {
         session: former.session().id,
         id: BrokerId(1),

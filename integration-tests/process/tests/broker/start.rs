@@ -3,6 +3,7 @@
 //! one line have to work.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
@@ -82,8 +83,9 @@ fn ask(addr: SocketAddr, round: usize) {
     let answer = clients[3].receive::<DescribeClusterRequest>(0).unwrap();
     assert_eq!((answer.brokers.len(), answer.controller_id), (1, 7));
     let answer = clients[4].receive::<FindCoordinatorRequest>(1).unwrap();
-    assert!(
-        matches!(answer.error_code, ErrorCode::NONE | ErrorCode::COORDINATOR_NOT_AVAILABLE),
+    assert_matches!(
+        answer.error_code,
+        ErrorCode::NONE | ErrorCode::COORDINATOR_NOT_AVAILABLE,
         "round {round}: {answer:?}"
     );
 }

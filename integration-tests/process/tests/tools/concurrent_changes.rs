@@ -1,6 +1,7 @@
 //! A tool succeeds although another command changes the cluster between two of its requests.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -236,7 +237,7 @@ fn change_of_a_quota_brings_no_revoked_credential_back() {
             };
             let change = access.set_config("users/ann", Some(&before), &after);
             let (changed, ()) = tokio::join!(biased; change, revoke);
-            assert!(matches!(changed, Ok(()) | Err(ZkError::ChangedSettings)), "{changed:?}");
+            assert_matches!(changed, Ok(()) | Err(ZkError::ChangedSettings));
             assert!(client.exists(PATH, false).await.unwrap().is_none(), "{round_trips}");
         }
     });

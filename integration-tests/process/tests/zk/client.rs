@@ -2,6 +2,7 @@
 //! restarts of the server, sessions taken up by another client.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+use std::assert_matches;
 use std::time::Duration;
 
 use harness::java_or_skip;
@@ -107,18 +108,18 @@ async fn multis(zk: &ZkClient) {
         ])
         .await
         .unwrap();
-    assert!(matches!(&results[1], OpResult::Created { path, .. } if path == "/m/s-0000000000"));
-    assert!(matches!(&results[3], OpResult::Created { stat: Some(_), .. }));
-    assert!(matches!(&results[4], OpResult::Set(stat) if stat.version == 1));
+    assert_matches!(&results[1], OpResult::Created { path, .. } if path == "/m/s-0000000000");
+    assert_matches!(&results[3], OpResult::Created { stat: Some(_), .. });
+    assert_matches!(&results[4], OpResult::Set(stat) if stat.version == 1);
     assert_eq!(results[5..], [OpResult::Checked, OpResult::Deleted]);
     let failed = zk.multi(&[check("/m", 1), check("/m", 9), check("/m", 1)]).await.unwrap_err();
     assert_eq!(failed, Error::Multi { code: ErrorCode::BadVersion, index: 1 });
     let get = |path: &str| Op::GetData { path: path.to_owned() };
     let children = Op::GetChildren { path: "/m".into() };
     let read = zk.multi(&[get("/m/c"), get("/nonode"), children]).await.unwrap();
-    assert!(matches!(&read[0], OpResult::Data { data: Some(data), .. } if data == "m"));
+    assert_matches!(&read[0], OpResult::Data { data: Some(data), .. } if data == "m");
     assert_eq!(read[1], OpResult::Error(ErrorCode::NoNode));
-    assert!(matches!(&read[2], OpResult::Children(names) if names.len() == 2));
+    assert_matches!(&read[2], OpResult::Children(names) if names.len() == 2);
 }
 
 async fn watches(zk: &ZkClient, events: &mut ZkEvents) {

@@ -5,6 +5,7 @@
     reason = "a test: writes its files, starts programs"
 )]
 
+use std::assert_matches;
 use std::path::Path;
 use std::process::Command;
 
@@ -100,7 +101,7 @@ fn answer_to(server: &ZkServer, token: &[u8]) -> i32 {
         password: Some(&[0; 16]),
         read_only: false,
     }));
-    assert!(matches!(conn.receive(), Received::Frame(_)));
+    assert_matches!(conn.receive(), Received::Frame(_));
     conn.send(&frame(1, OpCode::Sasl.code(), &Some(token).to_vec()));
     let Received::Frame(reply) = conn.receive() else {
         panic!("no reply");

@@ -5,6 +5,7 @@
     reason = "a test: writes its files, starts programs"
 )]
 
+use std::assert_matches;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -204,7 +205,7 @@ impl Try {
             password: Some(&[0; 16]),
             read_only: false,
         }));
-        assert!(matches!(conn.receive(), Received::Frame(_)));
+        assert_matches!(conn.receive(), Received::Frame(_));
         Self(conn)
     }
 

@@ -2,6 +2,7 @@
 //! history that holds everything synced, whatever happened before, to the last repair.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -228,9 +229,9 @@ fn after_a_failed_sync_nothing_more_is_promised() {
     assert_eq!(store.sync().unwrap().zxid, Some(Zxid(1)));
     store.append(Zxid(2), &record(&mut rng, 2)).unwrap();
     disk.fail_syncs(1);
-    assert!(matches!(store.sync(), Err(StoreError::Io { .. })));
+    assert_matches!(store.sync(), Err(StoreError::Io { .. }));
     // the device works again, and would lie
-    assert!(matches!(store.sync(), Err(StoreError::Poisoned(_))));
+    assert_matches!(store.sync(), Err(StoreError::Poisoned(_)));
     disk.power_cycle();
     assert_eq!(open(&disk).unwrap().1.zxid, 1);
 }
@@ -246,7 +247,7 @@ fn a_start_after_a_failed_sync_counts_on_nothing_that_a_power_cut_takes() {
     store.sync().unwrap();
     store.append(Zxid(2), &record(&mut rng, 2)).unwrap();
     disk.fail_syncs(1);
-    assert!(matches!(store.sync(), Err(StoreError::Io { .. })));
+    assert_matches!(store.sync(), Err(StoreError::Io { .. }));
     drop(store);
     let (mut store, state, _) = open(&disk).unwrap();
     assert_eq!((state.zxid, disk.not_durable()), (1, None));
@@ -259,7 +260,7 @@ fn a_start_after_a_failed_sync_counts_on_nothing_that_a_power_cut_takes() {
     let (mut store, ..) = open(&disk).unwrap();
     store.append(Zxid(1), &record(&mut rng, 1)).unwrap();
     disk.fail_syncs(1);
-    assert!(matches!(store.sync(), Err(StoreError::Io { .. })));
+    assert_matches!(store.sync(), Err(StoreError::Io { .. }));
     drop(store);
     assert_eq!(open(&disk).unwrap().1.zxid, 0);
     assert_eq!(disk.not_durable(), None);

@@ -497,13 +497,13 @@ impl Task {
             }
         }
 
-        if let Some(bytes) = self.session.poll_transmit() {
-            if let Connection::Open(open) = &mut self.connection {
-                if open.output.is_empty() {
-                    open.output = BytesMut::from(Bytes::from(bytes));
-                } else {
-                    open.output.extend_from_slice(&bytes);
-                }
+        if let Some(bytes) = self.session.poll_transmit()
+            && let Connection::Open(open) = &mut self.connection
+        {
+            if open.output.is_empty() {
+                open.output = BytesMut::from(Bytes::from(bytes));
+            } else {
+                open.output.extend_from_slice(&bytes);
             }
         }
     }

@@ -49,10 +49,11 @@ impl Field {
     /// Keeps up to `max_bytes`. Text is cut between two characters.
     pub fn new(bytes: &[u8], max_bytes: usize) -> Self {
         let mut head = &bytes[..bytes.len().min(max_bytes)];
-        if let Err(error) = std::str::from_utf8(head) {
-            if head.len() < bytes.len() && error.error_len().is_none() {
-                head = &head[..error.valid_up_to()];
-            }
+        if let Err(error) = std::str::from_utf8(head)
+            && head.len() < bytes.len()
+            && error.error_len().is_none()
+        {
+            head = &head[..error.valid_up_to()];
         }
         Self { head: head.to_vec(), size: bytes.len() }
     }

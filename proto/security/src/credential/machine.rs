@@ -7,7 +7,7 @@ pub(crate) const PEER_REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
 /// Time between the arrival of a credential and the next request, whatever its lifetime is.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Age below which a credential is not replaced for the sake of its policy's `reserve`.
-const MIN_EARLY_REFRESH_AGE: Duration = Duration::from_secs(5 * 60);
+const MIN_EARLY_REFRESH_AGE: Duration = Duration::from_mins(5);
 /// Time between two ticks after a failure. Each tick can bring a new secret.
 const FAILING_TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two ticks otherwise. Each tick can bring a wall clock that has jumped.
@@ -54,9 +54,9 @@ impl Policy {
     pub(crate) const FOR_TICKETS: Self = Self {
         first_backoff: Duration::from_secs(1),
         max_backoff: Duration::from_secs(5),
-        refusal_pause: Duration::from_secs(30 * 60),
-        start_pauses: &[Duration::from_secs(60), Duration::from_secs(5 * 60)],
-        reserve: Duration::from_secs(32 * 60),
+        refusal_pause: Duration::from_mins(30),
+        start_pauses: &[Duration::from_secs(60), Duration::from_mins(5)],
+        reserve: Duration::from_mins(32),
         awaited_outage: Duration::ZERO,
     };
 

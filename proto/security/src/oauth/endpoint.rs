@@ -85,10 +85,10 @@ impl Endpoint {
         let url = keys.text(key);
         let url = url.ok_or(Problem::NoUrl.of_key(key))?;
         let allowed = java_options::kafka_property(ALLOWED_URLS);
-        if let Some((list, variable)) = &allowed {
-            if !is_listed(list, &url) {
-                return Err(Problem::UrlNotAllowed { variable }.of_key(key));
-            }
+        if let Some((list, variable)) = &allowed
+            && !is_listed(list, &url)
+        {
+            return Err(Problem::UrlNotAllowed { variable }.of_key(key));
         }
 
         let timeouts = [

@@ -262,13 +262,13 @@ impl ProviderKeys {
 
         let begun = Instant::now();
         let result = self.reload_keys().await;
-        if let Err(why) = &result {
-            if last.as_ref().is_none_or(|(_, previous)| *previous != result) {
-                warn!(
-                    "{}: {why}; retrying. Only tokens with keys that were read before are accepted",
-                    self.settings.key
-                );
-            }
+        if let Err(why) = &result
+            && last.as_ref().is_none_or(|(_, previous)| *previous != result)
+        {
+            warn!(
+                "{}: {why}; retrying. Only tokens with keys that were read before are accepted",
+                self.settings.key
+            );
         }
 
         *last = Some((begun, result.clone()));

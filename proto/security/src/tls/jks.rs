@@ -25,10 +25,10 @@ pub(super) fn read(
 ) -> Result<Store, StoreError> {
     let at = bytes.len().checked_sub(CHECKSUM).ok_or(Damaged)?;
     let (content, checksum) = bytes.split_at(at);
-    if let Some(password) = password {
-        if Hash::Sha1.digest(&[&utf16(password), WHITENER, content]) != checksum {
-            return Err(WrongPassword);
-        }
+    if let Some(password) = password
+        && Hash::Sha1.digest(&[&utf16(password), WHITENER, content]) != checksum
+    {
+        return Err(WrongPassword);
     }
     let mut input = Input(content.get(4..).ok_or(Damaged)?);
     read_entries(&mut input, key_password).unwrap_or(Err(Damaged))

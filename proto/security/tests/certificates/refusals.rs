@@ -1,5 +1,7 @@
 //! The words of refusals, the check of an own chain, and limits on work.
 
+use std::assert_matches;
+
 use proto_security::tls::{Cause, Trust, Usage, WeakAlgorithms, check_own_chain};
 
 use crate::NOW;
@@ -104,10 +106,10 @@ fn search_among_authorities_of_one_name_ends() {
     let mut chain = vec![leaf.sign()];
     chain.extend(KEYS[..9].iter().map(|key| twin(key).sign()));
     let refusal = trust(&root).verify(&chain, Usage::Client, NOW).unwrap_err();
-    assert!(matches!(refusal.cause, Cause::UnknownIssuer { .. }));
+    assert_matches!(refusal.cause, Cause::UnknownIssuer { .. });
     chain.push(root.sign());
     let refusal = trust(&root).verify(&chain, Usage::Client, NOW).unwrap_err();
-    assert!(matches!(refusal.cause, Cause::TooManyLinks { .. }));
+    assert_matches!(refusal.cause, Cause::TooManyLinks { .. });
 }
 
 #[test]

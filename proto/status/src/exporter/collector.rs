@@ -133,11 +133,11 @@ impl Bean<'_> {
 
     fn add_value(&mut self, attribute: &str, value: &Value) {
         let found = self.look_up(attribute, value);
-        if let Some(series) = &found.outcome.series {
-            if let Some(number) = series.number_for(value) {
-                let samples = self.collector.families.entry_ref(&*series.name).or_default();
-                samples.push((found.clone(), number));
-            }
+        if let Some(series) = &found.outcome.series
+            && let Some(number) = series.number_for(value)
+        {
+            let samples = self.collector.families.entry_ref(&*series.name).or_default();
+            samples.push((found.clone(), number));
         }
     }
 

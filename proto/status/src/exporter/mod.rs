@@ -177,11 +177,11 @@ async fn answer(
     login: Option<Arc<Login>>,
     exporter: Arc<Mutex<Exporter>>,
 ) -> Response {
-    if let Some(login) = login {
-        if !login.admits(request.authorization.as_deref()).await {
-            let headers = vec![("www-authenticate", "Basic realm=\"/\"".to_owned())];
-            return Response { headers, ..Response::new(401, "text/plain", "") };
-        }
+    if let Some(login) = login
+        && !login.admits(request.authorization.as_deref()).await
+    {
+        let headers = vec![("www-authenticate", "Basic realm=\"/\"".to_owned())];
+        return Response { headers, ..Response::new(401, "text/plain", "") };
     }
 
     if request.path == "/-/healthy" {

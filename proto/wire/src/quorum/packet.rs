@@ -227,6 +227,8 @@ fn check_length(what: &'static str, length: i32, limit: usize) -> Result<usize, 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -286,7 +288,7 @@ mod tests {
         let at = packet.len() - 4;
         packet[at..].copy_from_slice(&i32::MAX.to_be_bytes());
         packet.extend(std::iter::repeat_n(0, 10_000));
-        assert!(matches!(decode(&packet, 1000), Err(PacketError::TooLong { limit: 1000, .. })));
+        assert_matches!(decode(&packet, 1000), Err(PacketError::TooLong { limit: 1000, .. }));
     }
 
     proptest! {

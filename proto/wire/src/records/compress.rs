@@ -189,6 +189,8 @@ fn read_bounded(source: impl Read, limit: usize, out: &mut Vec<u8>) -> std::io::
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use proptest::prelude::*;
 
@@ -232,7 +234,7 @@ mod tests {
         for codec in [Compression::Gzip, Compression::Zstd] {
             let mut out = Vec::new();
             let got = compress_within(codec, None, 2, &noise, 300_000, &mut out);
-            assert!(matches!(got, Err(RecordsError::BatchTooLarge(_))), "{got:?}");
+            assert_matches!(got, Err(RecordsError::BatchTooLarge(_)));
             assert!(out.len() <= 300_000);
         }
     }

@@ -78,6 +78,8 @@ pub fn up_convert(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::{Batch, Header};
     use super::*;
 
@@ -135,6 +137,6 @@ mod tests {
     #[test]
     fn zstd_cannot_go_down() {
         let got = down_convert(&v2(Compression::Zstd), 1, 10, 10_000);
-        assert!(matches!(got, Err(RecordsError::UnsupportedCompression(_))));
+        assert_matches!(got, Err(RecordsError::UnsupportedCompression(_)));
     }
 }

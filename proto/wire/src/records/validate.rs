@@ -320,12 +320,13 @@ impl Validator<'_> {
         verdict: &mut Verdict,
     ) -> Result<(), RecordsError> {
         // Almost all batches are right, which their two extreme timestamps show. Only the others need a verdict on each record.
-        if let Some((oldest, newest)) = records.timestamps_if_regular(self.compacted) {
-            if self.allows_timestamp(oldest) && self.allows_timestamp(newest) {
-                verdict.max_timestamp = Some(newest);
-                verdict.count += i64::from(header.count);
-                return Ok(());
-            }
+        if let Some((oldest, newest)) = records.timestamps_if_regular(self.compacted)
+            && self.allows_timestamp(oldest)
+            && self.allows_timestamp(newest)
+        {
+            verdict.max_timestamp = Some(newest);
+            verdict.count += i64::from(header.count);
+            return Ok(());
         }
 
         let start = header.offset;
@@ -437,6 +438,8 @@ fn finish_rebuild(builder: BatchBuilder) -> Result<Validated, RecordsError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::MessageSetBuilder;
     use super::*;
 
@@ -552,18 +555,16 @@ mod tests {
         let good = batch(BatchOptions::default(), &[NOW]);
         let mut bad = good.to_vec();
         bad[70] ^= 1;
-        assert!(matches!(check(rules(), &Bytes::from(bad)), RecordsError::Corrupt(_)));
+        assert_matches!(check(rules(), &Bytes::from(bad)), RecordsError::Corrupt(_));
         let small = Validator { max_message_bytes: 70, ..rules() };
-        assert!(matches!(check(small, &good), RecordsError::BatchTooLarge(_)));
+        assert_matches!(check(small, &good), RecordsError::BatchTooLarge(_));
         let compacted = Validator { compacted: true, ..rules() };
-        assert!(
-            matches!(check(compacted, &good), RecordsError::Invalid { records, .. } if records.len() == 1)
-        );
+        assert_matches!(check(compacted, &good), RecordsError::Invalid { records, .. } if records.len() == 1);
         let future = batch(BatchOptions::default(), &[NOW, NOW + 3_600_001, NOW]);
-        assert!(matches!(check(rules(), &future), RecordsError::InvalidTimestamp { .. }));
+        assert_matches!(check(rules(), &future), RecordsError::InvalidTimestamp { .. });
         let past = batch(BatchOptions::default(), &[NOW, NOW - 11, NOW]);
         let strict = Validator { timestamp_before_max_ms: 10, ..rules() };
-        assert!(matches!(check(strict, &past), RecordsError::InvalidTimestamp { .. }));
+        assert_matches!(check(strict, &past), RecordsError::InvalidTimestamp { .. });
         let control = batch(BatchOptions { control: true, ..Default::default() }, &[NOW]);
         assert!(
             check(rules(), &control).to_string().contains("not allowed to write control records")

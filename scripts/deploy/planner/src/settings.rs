@@ -6,9 +6,9 @@ use broker_common::config::providers::Providers;
 use proto::host_port;
 use proto::java::properties::{Properties, PropertiesError, escape_value, strip_bom_to_latin_1};
 use proto::java::text::trim;
-use proto::quorum::{ClientAddress, PortKind, find_client_address};
 use proto::kafka::broker_file::BrokerFile;
 use proto::kafka::listener::split_listeners;
+use proto::quorum::{ClientAddress, PortKind, find_client_address};
 use serde::{Deserialize, Serialize};
 
 use crate::facts::Service;

@@ -120,6 +120,8 @@ impl Queue {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -134,7 +136,7 @@ mod tests {
         }
         assert_eq!(queue.reads, MAX_READS_AHEAD + 1);
         assert!(!queue.is_sorted() && queue.has_writes());
-        assert!(matches!(queue.pop(), Some(Waiting::Write(1))));
+        assert_matches!(queue.pop(), Some(Waiting::Write(1)));
         assert!(!queue.has_writes());
         queue.pop();
         assert_eq!(queue.first_unsorted().map(|(_, at)| at), Some(65));

@@ -152,6 +152,8 @@ impl Greeting {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn voter(node: i64, data_of: Option<u64>, epoch: i64) -> Greeting {
@@ -206,7 +208,7 @@ mod tests {
     fn greeting_is_read_when_it_is_complete() {
         let sent = leader(u64::MAX, Some(5));
         let bytes = sent.encode();
-        assert!(matches!(Greeting::decode(&mut bytes[..bytes.len() - 1].into()), Ok(None)));
+        assert_matches!(Greeting::decode(&mut bytes[..bytes.len() - 1].into()), Ok(None));
         let mut buffer = BytesMut::from(&[&bytes[..], b"rest"].concat()[..]);
         assert_eq!(Greeting::decode(&mut buffer).unwrap(), Some(sent));
         assert_eq!(&buffer[..], b"rest");

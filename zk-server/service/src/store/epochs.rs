@@ -177,6 +177,8 @@ fn missing_file_message(file: EpochFile, value: Epoch) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::real::RealDisk;
     use super::*;
 
@@ -195,7 +197,7 @@ mod tests {
         // No leader takes a server that has accepted 2147483646: there is no epoch after it.
         for text in ["", "twelve", "-5", "2147483646", "99999999999999999999"] {
             std::fs::write(dir.path().join("currentEpoch"), text).unwrap();
-            assert!(matches!(get(), Err(StoreError::BadEpoch { .. })), "{text}");
+            assert_matches!(get(), Err(StoreError::BadEpoch { .. }), "{text}");
         }
     }
 
@@ -238,7 +240,7 @@ mod tests {
         put("currentEpoch", "1");
         put("acceptedEpoch", "4");
         let last = 0x2_0000_0001;
-        assert!(matches!(found(dir.path(), last), Err(StoreError::OldEpoch { .. })));
+        assert_matches!(found(dir.path(), last), Err(StoreError::OldEpoch { .. }));
         write_unfinished(&RealDisk, dir.path(), Epoch(2)).unwrap();
         assert_eq!(found(dir.path(), last).unwrap(), (2, 4));
         put("currentEpoch", "1");
@@ -249,7 +251,7 @@ mod tests {
         put("updatingEpoch", "");
         assert_eq!(found(dir.path(), last).unwrap(), (2, 4));
         put("acceptedEpoch", "1");
-        assert!(matches!(found(dir.path(), last), Err(StoreError::OldAcceptedEpoch { .. })));
+        assert_matches!(found(dir.path(), last), Err(StoreError::OldAcceptedEpoch { .. }));
         put("acceptedEpoch.tmp", "3");
         assert_eq!(found(dir.path(), last).unwrap(), (2, 3));
     }

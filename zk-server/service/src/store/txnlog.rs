@@ -409,6 +409,8 @@ pub fn padded_size(position: u64, end: u64, size: u64, step: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::real::RealDisk;
     use super::*;
 
@@ -588,10 +590,10 @@ mod tests {
         std::fs::write(dir.path().join("log.7"), b"precious").unwrap();
         let mut log = log(dir.path(), OPTIONS);
         log.append(Zxid(7), &[0; 40]).unwrap();
-        assert!(matches!(log.append(Zxid(7), &[0; 40]), Err(StoreError::OutOfOrder { .. })));
-        assert!(matches!(log.sync(), Err(StoreError::Io { .. })));
-        assert!(matches!(log.sync(), Err(StoreError::Poisoned(_))));
-        assert!(matches!(log.append(Zxid(8), &[0; 40]), Err(StoreError::Poisoned(_))));
+        assert_matches!(log.append(Zxid(7), &[0; 40]), Err(StoreError::OutOfOrder { .. }));
+        assert_matches!(log.sync(), Err(StoreError::Io { .. }));
+        assert_matches!(log.sync(), Err(StoreError::Poisoned(_)));
+        assert_matches!(log.append(Zxid(8), &[0; 40]), Err(StoreError::Poisoned(_)));
         let kept = std::fs::read(dir.path().join("log.7")).unwrap();
         assert_eq!(kept, b"precious");
     }

@@ -228,6 +228,8 @@ pub(super) async fn run(core: Weak<Core>, clock: Clock) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use proto::quorum::Address;
 
     use super::*;
@@ -288,7 +290,7 @@ mod tests {
         assert_eq!(look(&mut report, &contacts, since, 13 * S), None);
         assert_eq!(look(&mut report, &contacts, since, 71 * S), None);
         let again = look(&mut report, &contacts, since, 72 * S).unwrap();
-        assert!(matches!(again, Line::Warn(line) if line.starts_with("No quorum for 62 s")));
+        assert_matches!(again, Line::Warn(line) if line.starts_with("No quorum for 62 s"));
         contacts[1] = contact(3, Some(80 * S));
         assert_eq!(
             look(&mut report, &contacts, None, 80 * S).unwrap(),
@@ -304,8 +306,8 @@ mod tests {
         let mut report = QuorumReport::default();
         look(&mut report, &[contact(2, None), contact(3, None)], Some(10 * S), 40 * S);
         let back = [contact(2, Some(41 * S)), contact(3, None)];
-        assert!(matches!(look(&mut report, &back, Some(10 * S), 41 * S), Some(Line::Info(_))));
-        assert!(matches!(look(&mut report, &back, Some(10 * S), 55 * S), Some(Line::Warn(_))));
+        assert_matches!(look(&mut report, &back, Some(10 * S), 41 * S), Some(Line::Info(_)));
+        assert_matches!(look(&mut report, &back, Some(10 * S), 55 * S), Some(Line::Warn(_)));
     }
 
     #[test]
@@ -313,7 +315,7 @@ mod tests {
         let mut report = QuorumReport::default();
         let contacts = [refused(2, 0), refused(3, 0)];
         let lines = [2, 62].map(|seconds| look(&mut report, &contacts, Some(0), seconds * S));
-        assert!(matches!(lines, [Some(Line::Info(_)), Some(Line::Warn(_))]), "{lines:?}");
+        assert_matches!(lines, [Some(Line::Info(_)), Some(Line::Warn(_))]);
     }
 
     #[test]
@@ -326,10 +328,10 @@ mod tests {
         assert!(warning.contains("server 2 at b:2: connected, silent for 88 s"), "{warning}");
         // A notification of this election counts for some time.
         let contacts = [contact(2, Some(92 * S)), contact(3, None)];
-        assert!(matches!(look(&mut report, &contacts, Some(90 * S), 95 * S), Some(Line::Info(_))));
+        assert_matches!(look(&mut report, &contacts, Some(90 * S), 95 * S), Some(Line::Info(_)));
         let mut report = QuorumReport::default();
         let late = look(&mut report, &contacts, Some(90 * S), 300 * S);
-        assert!(matches!(late, Some(Line::Warn(line)) if line.starts_with("No quorum")));
+        assert_matches!(late, Some(Line::Warn(line)) if line.starts_with("No quorum"));
     }
 
     #[test]
@@ -339,11 +341,8 @@ mod tests {
         let at = |now| [contact(2, Some(now)), contact(3, None)];
         assert_eq!(look(&mut report, &at(24 * S), since, 24 * S), None);
         let warning = look(&mut report, &at(25 * S), since, 25 * S);
-        assert!(
-            matches!(&warning, Some(Line::Warn(line)) if line.starts_with(
-                "No leader for 15 s, clients wait, although 2 of 3 servers heard (1, 2), 2 needed: see")),
-            "{warning:?}"
-        );
+        assert_matches!(&warning, Some(Line::Warn(line)) if line.starts_with(
+                "No leader for 15 s, clients wait, although 2 of 3 servers heard (1, 2), 2 needed: see"));
         assert_eq!(look(&mut report, &at(84 * S), since, 84 * S), None);
         assert!(look(&mut report, &at(85 * S), since, 85 * S).is_some());
         let over = look(&mut report, &at(86 * S), None, 86 * S);

@@ -204,6 +204,8 @@ fn create_head<'a>(r: &mut Reader<'a>) -> Result<Head<'a>, ReadError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use proto::zk::acl::Acl;
     use proto::zk::txn::{CreateTxnV0, TxnDigest};
@@ -215,10 +217,10 @@ mod tests {
         CreateTxnV0 { path: "/a", data: Some(b"d"), acl: vec![Acl::OPEN], ephemeral: true }
             .write(&mut record);
         let read = Record::read(&record).unwrap();
-        assert!(matches!(
+        assert_matches!(
             read.body,
             Body::Create(Create { path: "/a", parent_cversion: -1, kind: Kind::Ephemeral, .. })
-        ));
+        );
     }
 
     #[test]
@@ -226,19 +228,19 @@ mod tests {
         let mut record =
             TxnHeader { op: OpCode::CloseSession.code(), ..TxnHeader::default() }.to_vec();
         let read = Record::read(&record).unwrap();
-        assert!(matches!(read.body, Body::CloseSession(None)));
+        assert_matches!(read.body, Body::CloseSession(None));
         // The digest alone: `closeSessionTxn.enabled=false`.
         for tree_digest in [0x1234_5678_9abc_def0, 5, i64::from(u32::MAX)] {
             let mut record = record.clone();
             let version = 2;
             TxnDigest { version, tree_digest }.write(&mut record);
             let read = Record::read(&record).unwrap();
-            assert!(matches!(read.body, Body::CloseSession(None)), "{read:?}");
+            assert_matches!(read.body, Body::CloseSession(None), "{read:?}");
             assert_eq!(read.digest.unwrap().tree_digest, tree_digest);
         }
         record.extend_from_slice(&0i32.to_be_bytes());
         let read = Record::read(&record).unwrap();
-        assert!(matches!(read.body, Body::CloseSession(Some(p)) if p.is_empty()));
+        assert_matches!(read.body, Body::CloseSession(Some(p)) if p.is_empty());
     }
 
     #[test]

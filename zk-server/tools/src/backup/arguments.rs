@@ -309,6 +309,8 @@ fn path(text: &str) -> Result<String, UsageError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use clap::error::ErrorKind;
 
     use super::*;
@@ -322,7 +324,7 @@ mod tests {
     fn stray_word_is_not_quoted() {
         for line in ["--restore /a --auth-file digest admin:plum", "get /a admin:plum"] {
             let error = parse_line(line).err().unwrap();
-            assert!(matches!(error, UsageError::NoAction), "{error}");
+            assert_matches!(error, UsageError::NoAction, "{error}");
         }
     }
 
@@ -334,7 +336,7 @@ mod tests {
             "\u{2014}restore /a \u{2013}server h:1 --timeout=-1",
         ] {
             let (action, options) = parse_line(line).unwrap();
-            assert!(matches!(action, Action::Restore(path) if path == "/a"), "{line}");
+            assert_matches!(action, Action::Restore(path) if path == "/a", "{line}");
             assert_eq!(options.connection, ["-server=h:1", "-timeout=-1"], "{line}");
         }
     }
@@ -347,7 +349,7 @@ mod tests {
             ("--restore /a --exec", ErrorKind::UnknownArgument),
         ] {
             let error = parse_line(line).unwrap_err();
-            assert!(matches!(&error, UsageError::Clap(it) if it.kind() == kind), "{line}: {error}");
+            assert_matches!(&error, UsageError::Clap(it) if it.kind() == kind, "{line}: {error}");
         }
     }
 }

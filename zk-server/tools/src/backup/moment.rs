@@ -140,6 +140,8 @@ fn parse_offset(zone: &str) -> Option<Offset> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use jiff::tz::offset;
 
     use super::*;
@@ -176,7 +178,7 @@ mod tests {
             let error = parse(typed, &now).unwrap_err().to_string();
             assert!(error.contains("is not a time"), "{typed}: {error}");
         }
-        assert!(matches!(parse("15:00", &now), Err(MomentError::Future { .. })));
+        assert_matches!(parse("15:00", &now), Err(MomentError::Future { .. }));
         for typed in ["10:00 CET", "2026-12-20 10:00[Asia/Tokyo]"] {
             assert_eq!(parse(typed, &now), Err(syntax_error(typed)));
         }

@@ -1,5 +1,7 @@
 //! Brokers that are replaced before their ZooKeeper session ends, and brokers that return.
 
+use std::assert_matches;
+
 use super::*;
 
 /// Broker 1 with a later registration of the same session, between brokers 0 and 2.
@@ -52,8 +54,8 @@ fn replaced_broker_that_registers_again_gets_the_full_state() {
     assert_eq!(world.leader("t", 0), Some((1, 1)));
     let effects = world.take();
     let sent = sent_to(&effects, 1);
-    assert!(matches!(sent[0], ControlRequest::UpdateMetadata(_)));
-    assert!(matches!(sent[1], ControlRequest::LeaderAndIsr(_)));
+    assert_matches!(sent[0], ControlRequest::UpdateMetadata(_));
+    assert_matches!(sent[1], ControlRequest::LeaderAndIsr(_));
 }
 
 #[test]

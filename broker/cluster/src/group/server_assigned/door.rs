@@ -57,10 +57,8 @@ impl GroupCoordinator {
         let is_first = running
             .as_ref()
             .is_none_or(|group| group.members.values().all(|one| one.classic.is_some()));
-        if is_first {
-            if let Some(why) = &request.cluster_refusal {
-                return Err(Refusal::new(ErrorCode::UNSUPPORTED_VERSION, why));
-            }
+        if is_first && let Some(why) = &request.cluster_refusal {
+            return Err(Refusal::new(ErrorCode::UNSUPPORTED_VERSION, why));
         }
         if let Some(running) = running {
             return running.heartbeat(token, request, ctx);

@@ -61,7 +61,7 @@ impl NameTable {
         if !ranges.is_sorted() {
             return None;
         }
-        let numbers = ranges.chunks_exact(2).flat_map(|range| range[0]..range[1]);
+        let numbers = ranges.as_chunks::<2>().0.iter().flat_map(|range| range[0]..range[1]);
         numbers.map(|number| self.0.get_index(usize::try_from(number).ok()?).cloned()).collect()
     }
 }

@@ -1,5 +1,7 @@
 //! The followers of one fetcher, with answers that the test gives.
 
+use std::assert_matches;
+
 use broker_common::ids::BrokerId;
 use bytes::Bytes;
 use proto::kafka::Records;
@@ -134,7 +136,7 @@ fn batch_of_a_later_epoch_counts_only_if_the_leader_answers_again() {
 
     let later = followers.next_resumes().unwrap();
     send_fetch(&mut followers, later);
-    assert!(matches!(followers.read(&partition, answer(6), later), Some(Work::Append { .. })));
+    assert_matches!(followers.read(&partition, answer(6), later), Some(Work::Append { .. }));
 }
 
 /// KAFKA-18991
@@ -145,7 +147,7 @@ fn answer_from_a_former_epoch_cuts_nothing() {
     let mut diverging = PartitionData::default();
     diverging.diverging_epoch.end_offset = 0;
     let current = begin_fetch(&partition, now).read(&partition, diverging.clone(), now);
-    assert!(matches!(current, Some(Work::CutByEpoch(_))));
+    assert_matches!(current, Some(Work::CutByEpoch(_)));
 
     let mut followers = begin_fetch(&partition, now);
     followers.follow(partition.clone(), Uuid([7; 16]), LeaderEpoch(6));

@@ -111,7 +111,7 @@ impl Run<'_> {
         first: usize,
         offset_of: impl Fn(&Partition) -> Option<i64>,
     ) {
-        if first % PREFETCHED_PARTITIONS != 0 {
+        if !first.is_multiple_of(PREFETCHED_PARTITIONS) {
             return;
         }
 

@@ -1,5 +1,7 @@
 //! Fetch sessions: their cache, and the partitions that a request reads.
 
+use std::assert_matches;
+
 use proto::kafka::messages::fetch::FetchTopic;
 use proto::kafka::messages::update_metadata::{
     UpdateMetadataBroker, UpdateMetadataPartitionState, UpdateMetadataRequest,
@@ -123,8 +125,8 @@ fn follower_cannot_continue_the_session_of_another_one() {
         begin(&sessions, &request).context
     };
 
-    assert!(matches!(continue_as(3), Context::Refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)));
-    assert!(matches!(continue_as(2), Context::Incremental { .. }));
+    assert_matches!(continue_as(3), Context::Refused(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
+    assert_matches!(continue_as(2), Context::Incremental { .. });
 }
 
 #[test]
@@ -188,17 +190,17 @@ fn a_name_that_no_topic_can_have_stays_in_no_session() {
         ..FetchRequest::default()
     };
     let BegunFetch { context, wanted, .. } = begin(&sessions, &request);
-    assert!(matches!(context, Context::Incremental { .. }));
+    assert_matches!(context, Context::Incremental { .. });
     assert_eq!(wanted.len(), 2);
     request.topics = vec![topic("x".repeat(250))];
     request.session_epoch = 2;
     let context = begin(&sessions, &request).context;
     let not_found = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
-    assert!(matches!(context, Context::Refused(code) if code == not_found));
+    assert_matches!(context, Context::Refused(code) if code == not_found);
     // the client begins again, and is answered without a session
     (request.session_id, request.session_epoch) = (NO_SESSION, INITIAL_EPOCH);
     let BegunFetch { context, wanted, .. } = begin(&sessions, &request);
-    assert!(matches!(context, Context::Sessionless));
+    assert_matches!(context, Context::Sessionless);
     assert_eq!(wanted.len(), 1);
     assert_eq!(sessions.count(), (0, 0));
 }

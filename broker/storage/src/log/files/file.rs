@@ -666,10 +666,8 @@ pub(crate) fn list(dir: &Path, dirs: bool) -> io::Result<Vec<String>> {
         }
 
         let is_wanted = if dirs { kind.is_dir() } else { kind.is_file() };
-        if is_wanted {
-            if let Ok(name) = entry.file_name().into_string() {
-                names.push(name);
-            }
+        if is_wanted && let Ok(name) = entry.file_name().into_string() {
+            names.push(name);
         }
     }
 

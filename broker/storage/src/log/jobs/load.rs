@@ -248,12 +248,11 @@ impl Loader {
         }
 
         // Recovery derives the epochs from the batches that compaction has left. The first entry must still show the log's start.
-        if let Some((first, derived)) = stored.earliest().zip(self.state.epochs.earliest()) {
-            if (self.state.segments[0].base_offset..derived.start_offset)
+        if let Some((first, derived)) = stored.earliest().zip(self.state.epochs.earliest())
+            && (self.state.segments[0].base_offset..derived.start_offset)
                 .contains(&first.start_offset)
-            {
-                self.state.epochs.insert(first.epoch, first.start_offset);
-            }
+        {
+            self.state.epochs.insert(first.epoch, first.start_offset);
         }
 
         self.state.epochs.truncate_from_end(self.state.log_end);

@@ -141,15 +141,15 @@ impl Loader {
             let is_compacted = self.state.cleaned_to.is_some_and(|to| to > point.offset);
             point.base == base && written != Written::Flushed && !is_compacted
         };
-        if let Some(ResumePoint { offset, prefix, .. }) = recovery.resume_point.filter(is_usable) {
-            if self.state.producers.resume_at(offset)? {
-                segment.cut_indexes_to(prefix)?;
-                let skipped = recovery.stored_epochs.iter();
-                for entry in skipped.filter(|entry| (base..offset).contains(&entry.start_offset)) {
-                    self.state.epochs.recover(entry.epoch, entry.start_offset);
-                }
-                return Ok(SoundEnd { position: prefix.data_bytes(), offset, ..start });
+        if let Some(ResumePoint { offset, prefix, .. }) = recovery.resume_point.filter(is_usable)
+            && self.state.producers.resume_at(offset)?
+        {
+            segment.cut_indexes_to(prefix)?;
+            let skipped = recovery.stored_epochs.iter();
+            for entry in skipped.filter(|entry| (base..offset).contains(&entry.start_offset)) {
+                self.state.epochs.recover(entry.epoch, entry.start_offset);
             }
+            return Ok(SoundEnd { position: prefix.data_bytes(), offset, ..start });
         }
 
         // a power cut may have brought back snapshots that were removed

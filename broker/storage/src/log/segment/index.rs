@@ -194,7 +194,7 @@ impl OffsetIndex {
 
     /// Whether the index can be what it claims for a data file of this size.
     pub(super) fn is_sane(&mut self, log_size: u64) -> io::Result<bool> {
-        if self.entries.file.len() % 8 != 0 || !self.entries.file.exists() {
+        if !self.entries.file.len().is_multiple_of(8) || !self.entries.file.exists() {
             return Ok(false);
         }
         let Some((offset, position)) = self.last(Disk::Wait)? else {
@@ -285,7 +285,7 @@ impl TimeIndex {
     }
 
     pub(super) fn is_sane(&mut self) -> io::Result<bool> {
-        if self.entries.file.len() % 12 != 0 {
+        if !self.entries.file.len().is_multiple_of(12) {
             return Ok(false);
         }
         let Some((timestamp, offset)) = self.last(Disk::Wait)? else {

@@ -214,10 +214,10 @@ impl ProducerState {
         }
 
         let known = known.unwrap_or(&none);
-        if origin == Origin::Client {
-            if let Some(duplicate) = known.duplicate_of(batch) {
-                return Ok(Some(duplicate));
-            }
+        if origin == Origin::Client
+            && let Some(duplicate) = known.duplicate_of(batch)
+        {
+            return Ok(Some(duplicate));
         }
 
         let id = batch.producer_id;
@@ -519,6 +519,8 @@ impl ProducerState {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use broker_common::log_files::ProducerEntry;
     use proto::records::{Batch, BatchBuilder, BatchOptions};
@@ -555,20 +557,20 @@ mod tests {
         let again = s.check(&batch(12, 0, 2, 2, false), None, Origin::Client).unwrap().unwrap();
         assert_eq!((again.first_offset(), again.last_offset), (2, 3));
         let gone = s.check(&batch(12, 0, 0, 2, false), None, Origin::Client);
-        assert!(matches!(gone, Err(LogError::OutOfOrderSequence(_))));
-        assert!(matches!(
+        assert_matches!(gone, Err(LogError::OutOfOrderSequence(_)));
+        assert_matches!(
             s.check(&batch(12, 0, 13, 1, false), None, Origin::Client),
             Err(LogError::OutOfOrderSequence(_))
-        ));
-        assert!(matches!(
+        );
+        assert_matches!(
             s.check(&batch(12, 1, 5, 1, false), None, Origin::Client),
             Err(LogError::OutOfOrderSequence(_))
-        ));
+        );
         s.apply(&batch(12, 1, 0, 1, false), None, 0);
-        assert!(matches!(
+        assert_matches!(
             s.check(&batch(13, 0, 12, 1, false), None, Origin::Client),
             Err(LogError::InvalidProducerEpoch(_))
-        ));
+        );
     }
 
     #[test]
@@ -576,10 +578,10 @@ mod tests {
         let (_dir, mut s) = state();
         s.apply(&batch(5, 0, 0, 2, true), None, 0);
         assert_eq!(s.first_unstable_offset(), Some(5));
-        assert!(matches!(
+        assert_matches!(
             s.check(&batch(7, 0, 2, 1, false), None, Origin::Client),
             Err(LogError::InvalidTxnState(_))
-        ));
+        );
         let bytes = proto::records::control_batch(
             EndTxnMarker { commit: false, coordinator_epoch: 3 },
             2000,
@@ -616,7 +618,7 @@ mod tests {
         let mut other = batch(1, 0, 0, 1, false);
         other.producer_id = 10;
         let refused = s.check(&other, None, Origin::Client);
-        assert!(matches!(refused, Err(LogError::TooManyProducers { .. })));
+        assert_matches!(refused, Err(LogError::TooManyProducers { .. }));
         let next = batch(1, 0, 1, 1, false);
         assert_eq!(s.check(&next, None, Origin::Client).unwrap(), None);
         s.expire(now + ACTIVE_MS, day);

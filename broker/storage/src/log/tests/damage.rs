@@ -1,5 +1,6 @@
 //! Damaged batches, indexes and checkpoints: flushed data stays, and removed data is saved in a separate file.
 
+use std::assert_matches;
 use std::path::PathBuf;
 
 use super::*;
@@ -97,7 +98,7 @@ fn readers_meet_a_damaged_header_and_continue_behind_it() {
     for size in [1 << 30, 0] {
         let mut log = with_size(size);
         let read = log.read(1, 1000, Isolation::HighWatermark, true, Disk::Wait);
-        assert!(matches!(read, Err(LogError::Missing { .. })), "{read:?}");
+        assert_matches!(read, Err(LogError::Missing { .. }));
 
         inspect_suspects(&mut log);
         assert_eq!(log.damage_report().ranges[0].offsets, 1..2);
@@ -219,7 +220,7 @@ fn wrong_index_misplaces_no_truncation() {
     std::fs::write(&index, entry.repeat(count)).unwrap();
 
     // A follower's truncation waits for the new index. The removal of a failed append cannot wait.
-    assert!(matches!(truncate_to(&mut log, 5, NOW), Err(LogError::Missing { .. })));
+    assert_matches!(truncate_to(&mut log, 5, NOW), Err(LogError::Missing { .. }));
     log.state_mut().segments.active_mut().truncate_to(5, None, NOW).unwrap();
     assert_eq!(std::fs::read(path(dir.path(), ".log")).unwrap().len(), 5 * size);
 }
@@ -236,5 +237,5 @@ fn wrong_index_hides_no_record_that_an_earlier_read_has_checked() {
     std::fs::write(&index, entry.repeat(count)).unwrap();
 
     let read = log.read(5, size, Isolation::LogEnd, true, Disk::Wait);
-    assert!(matches!(read, Err(LogError::Missing { .. })), "{read:?}");
+    assert_matches!(read, Err(LogError::Missing { .. }));
 }

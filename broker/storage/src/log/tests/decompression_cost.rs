@@ -1,5 +1,7 @@
 //! Batches that take long to be looked into.
 
+use std::assert_matches;
+
 use super::*;
 use crate::log::LogError;
 
@@ -19,7 +21,7 @@ fn search_of_an_expensive_batch_is_deferred_to_the_caller() {
             Err(LogError::DeferredSearch(search)) => {
                 assert_eq!(search.run().unwrap(), found);
                 let error = LogError::DeferredSearch(search).with_search_bound(offset);
-                assert!(matches!(error, LogError::DeferredSearch(s) if s.run().unwrap().is_none()));
+                assert_matches!(error, LogError::DeferredSearch(s) if s.run().unwrap().is_none());
             }
             Err(other) => panic!("{other}"),
         }

@@ -1,5 +1,7 @@
 //! Files where operators have moved them, how many are open, and when they are flushed.
 
+use std::assert_matches;
+
 use super::*;
 
 /// Operators move segments, or whole partitions, to another disk and leave links.
@@ -245,8 +247,8 @@ fn batches_that_cannot_be_written_together_fail_together() {
             log.stage_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new());
         assert_eq!(taken.unwrap().first_offset, offset);
     }
-    assert!(matches!(log.write_staged(NOW), Err(LogError::Io(_))));
-    assert!(matches!(log.write_staged(NOW), Err(LogError::Poisoned { .. })));
+    assert_matches!(log.write_staged(NOW), Err(LogError::Io(_)));
+    assert_matches!(log.write_staged(NOW), Err(LogError::Poisoned { .. }));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Producers whose first batch is missing, before and after a truncation, and retries of old batches.
 
+use std::assert_matches;
+
 use proto::records::{BatchHeader, EndTxnMarker, control_batch};
 
 use super::*;
@@ -28,7 +30,7 @@ fn a_new_producer_begins_with_the_first_batch_that_has_been_here() {
         let bytes = in_transaction(sequence);
         log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new())
     };
-    assert!(matches!(send(2), Err(LogError::OutOfOrderSequence(_))));
+    assert_matches!(send(2), Err(LogError::OutOfOrderSequence(_)));
     for sequence in [0, 2, 4] {
         assert!(send(sequence).is_ok());
     }
@@ -145,7 +147,7 @@ fn new_producer_with_a_former_ones_id_is_not_taken_for_a_retry() {
         BatchOptions { producer_id: 7, producer_epoch: 0, base_sequence: 0, ..Default::default() };
     let bytes = batch(&[vec![2]], NOW + 1, options);
     let sent = log.append_as_leader(&bytes, Origin::Client, LeaderEpoch(0), NOW, &mut Vec::new());
-    assert!(matches!(sent, Err(LogError::OutOfOrderSequence(_))), "{sent:?}");
+    assert_matches!(sent, Err(LogError::OutOfOrderSequence(_)));
 }
 
 #[test]
@@ -159,7 +161,7 @@ fn earlier_batch_that_is_not_in_the_log_is_refused() {
         // The log never had the first two, and has other bounds than the last two.
         for (sequence, count) in [(0, 2), (8, 2), (12, 1), (13, 2)] {
             let refused = send_numbered(&mut log, 7, sequence, count);
-            assert!(matches!(refused, Err(LogError::OutOfOrderSequence(_))), "{sequence}");
+            assert_matches!(refused, Err(LogError::OutOfOrderSequence(_)), "{sequence}");
         }
         assert!(send_numbered(&mut log, 7, 14, 2).unwrap().duplicate);
 

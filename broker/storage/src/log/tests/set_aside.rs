@@ -1,5 +1,6 @@
 //! Truncations keep the records that they remove.
 
+use std::assert_matches;
 use std::os::unix::fs::MetadataExt;
 
 use broker_common::ids::BrokerId;
@@ -92,8 +93,8 @@ fn full_disk_delays_the_cut_of_committed_records_only() {
     log.tolerate_full_disk(BrokerId(1));
     log.set_high_watermark(12);
     file::crash::set_disk_full(true);
-    assert!(matches!(truncate_to(&mut log, 11, NOW), Err(LogError::DiskFull { .. })));
-    assert!(matches!(truncate_fully(&mut log, 0, NOW), Err(LogError::DiskFull { .. })));
+    assert_matches!(truncate_to(&mut log, 11, NOW), Err(LogError::DiskFull { .. }));
+    assert_matches!(truncate_fully(&mut log, 0, NOW), Err(LogError::DiskFull { .. }));
     assert_eq!(log.log_end(), 18);
     truncate_to(&mut log, 12, NOW).unwrap();
     assert_eq!((log.log_end(), all_set_aside(dir.path())), (12, vec![]));

@@ -1,6 +1,8 @@
 //! Followers among random leaders with model logs: elections, clean and unclean, deposed leaders that do not know it
 //! yet, late answers, old and new versions, DeleteRecords, restarts. A seed is a history.
 
+use std::assert_matches;
+
 use super::*;
 use crate::log::LeaderEpochs;
 
@@ -456,7 +458,7 @@ fn a_log_of_old_formats_is_cut_to_its_high_watermark() {
         let mut follower = Follower::new(LeaderEpoch(1), log);
         assert_eq!(follower.next_action(leader), Next::CutToHighWatermark);
         follower.on_truncated(OwnLog { end: 5, ..log }, true);
-        assert!(matches!(follower.next_action(leader), Next::Fetch { offset: 5, .. }));
+        assert_matches!(follower.next_action(leader), Next::Fetch { offset: 5, .. });
     }
 }
 

@@ -374,10 +374,8 @@ fn apply_to_copy(copy: &mut Log, plan: &ReadPlan, records: &Bytes) -> Result<usi
 
     let first = copy.log_end();
     append_fetched(copy, records, now_ms())?;
-    if may_be_limited {
-        if let Err(error) = copy.take_time_of(source, first) {
-            tracing::debug!("The records in {} count as new: {error}", copy.dir().display());
-        }
+    if may_be_limited && let Err(error) = copy.take_time_of(source, first) {
+        tracing::debug!("The records in {} count as new: {error}", copy.dir().display());
     }
     Ok(records.len())
 }

@@ -555,18 +555,16 @@ impl Partition {
             self.log.check_nothing_missed(offset, matches!(self.role, Role::Leader(_)))?;
         }
 
-        if let Some(gauge) = gauge {
-            if let Some(offer) = self.log.offer(offset, max_bytes, isolation, gauge)? {
-                return Ok(offer);
-            }
+        if let Some(gauge) = gauge
+            && let Some(offer) = self.log.offer(offset, max_bytes, isolation, gauge)?
+        {
+            return Ok(offer);
         }
 
         let limits = ReadLimits { offset, max_bytes, isolation, disk, budget };
         let mut plan = self.log.read_within(limits, item.min_one_batch)?;
-        if !is_consumer {
-            if let Some(last_write) = &self.last_write {
-                plan.copy = last_write.bytes_of(&plan);
-            }
+        if !is_consumer && let Some(last_write) = &self.last_write {
+            plan.copy = last_write.bytes_of(&plan);
         }
         Ok(plan)
     }

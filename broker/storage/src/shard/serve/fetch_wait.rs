@@ -116,10 +116,8 @@ impl Worker {
                 self.repeat_reads(&mut reads);
 
                 // The copy of the last write was only for the followers that were waiting.
-                if has_copy {
-                    if let Some(hosted) = self.partitions.get_mut(&partition) {
-                        hosted.last_write = None;
-                    }
+                if has_copy && let Some(hosted) = self.partitions.get_mut(&partition) {
+                    hosted.last_write = None;
                 }
             }
         }

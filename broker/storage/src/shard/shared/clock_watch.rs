@@ -158,10 +158,8 @@ impl ClockWatch {
         let is_new = state.guard.compare_with_zookeeper(mono_ms, wall_ms, zookeeper_ms);
         state.has_changed = true;
         drop(state);
-        if is_new {
-            if let Some(sentence) = record_doubt(&self.read(wall_ms)) {
-                warn!("{sentence} Otherwise correct the clocks of ZooKeeper's machines.");
-            }
+        if is_new && let Some(sentence) = record_doubt(&self.read(wall_ms)) {
+            warn!("{sentence} Otherwise correct the clocks of ZooKeeper's machines.");
         }
     }
 

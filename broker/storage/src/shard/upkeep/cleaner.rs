@@ -490,6 +490,8 @@ impl CleanerHost for CompactionHost<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -503,8 +505,8 @@ mod tests {
         assert!(begun.elapsed() >= Duration::from_millis(90));
         assert_eq!(cleaner.lock().io_bytes, 1_000_000);
         // there is one thread, and then none
-        assert!(matches!(cleaner.throttle_io(1, 1), Err(CleanError::GivenUp)));
+        assert_matches!(cleaner.throttle_io(1, 1), Err(CleanError::GivenUp));
         cleaner.close();
-        assert!(matches!(cleaner.throttle_io(0, 1), Err(CleanError::GivenUp)));
+        assert_matches!(cleaner.throttle_io(0, 1), Err(CleanError::GivenUp));
     }
 }

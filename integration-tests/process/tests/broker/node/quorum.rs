@@ -1,5 +1,6 @@
 //! Several voters on the controllers' ports: they survive the loss of one, keep their data, and refuse foreign peers.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -284,7 +285,7 @@ fn kafka_request_on_the_controllers_port_is_logged_once() {
     process.stop();
     let log = process.log();
     let lines: Vec<_> = log.lines().filter(|line| line.contains("sent a Kafka request")).collect();
-    assert!(matches!(lines[..], [line] if line.contains("connection of 127.")), "{log}");
+    assert_matches!(lines[..], [line] if line.contains("connection of 127."), "{log}");
 }
 
 #[test]

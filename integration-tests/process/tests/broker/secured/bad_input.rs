@@ -1,5 +1,6 @@
 //! Bad input on the secured ports of both services: their memory stays bounded, and other clients continue.
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
@@ -95,7 +96,7 @@ pub(crate) fn send_bad_hellos(addr: SocketAddr, hello: &[u8]) {
     for bytes in [http, kafka_handshake(), zk_connect(), vec![0x16; 70_000]] {
         let answer = exchange(addr, &bytes);
         // nothing, or an alert
-        assert!(matches!(answer[..], [] | [0x15, ..]), "{answer:?}");
+        assert_matches!(answer[..], [] | [0x15, ..], "{answer:?}");
     }
 }
 

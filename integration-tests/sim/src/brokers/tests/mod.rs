@@ -4,6 +4,7 @@
 
 mod false_alarms;
 
+use std::assert_matches;
 use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
@@ -98,7 +99,7 @@ fn member_joins_again_before_it_asks_a_coordinator_for_offsets() {
 
     let member = world.clients.iter().position(commits).unwrap();
     world.restart_session(member);
-    assert!(matches!(world.clients[member].role, Role::Member { step: Step::Join, .. }));
+    assert_matches!(world.clients[member].role, Role::Member { step: Step::Join, .. });
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Each invariant can fail: the smallest change of a sound history that breaks it.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -97,7 +98,7 @@ fn every_invariant_holds_and_breaks() {
         let (_, check) = INVARIANTS.iter().find(|(n, _)| *n == name).unwrap();
         assert_eq!(check(&facts, &right), Verdict::Holds, "{name}");
         let verdict = check(&facts, &wrong);
-        assert!(matches!(verdict, Verdict::Broken(_)), "{name}: {verdict:?}");
+        assert_matches!(verdict, Verdict::Broken(_), "{name}: {verdict:?}");
         named.insert(name);
     }
     let all: BTreeSet<_> = INVARIANTS.iter().map(|(name, _)| *name).collect();
@@ -132,20 +133,20 @@ fn a_leader_that_serves_has_a_quorum_of_both_configurations_in_its_epoch() {
     facts.began_with.insert(Epoch(1), z(1, 4));
     assert_eq!(agreement::check(&facts, &seen), Verdict::Holds);
     facts.epochs.remove(&ServerId(2));
-    assert!(matches!(agreement::check(&facts, &seen), Verdict::Broken(_)));
+    assert_matches!(agreement::check(&facts, &seen), Verdict::Broken(_));
     facts.epochs.insert(ServerId(4), Epoch(1));
     assert_eq!(agreement::check(&facts, &seen), Verdict::Holds);
     facts.epochs.insert(ServerId(3), Epoch(0));
-    assert!(matches!(agreement::check(&facts, &seen), Verdict::Broken(_)));
+    assert_matches!(agreement::check(&facts, &seen), Verdict::Broken(_));
     facts.began_with.clear();
-    assert!(matches!(agreement::check(&facts, &seen), Verdict::Broken(_)));
+    assert_matches!(agreement::check(&facts, &seen), Verdict::Broken(_));
 }
 
 #[test]
 fn a_minority_commits_nothing_and_a_new_configuration_needs_the_old_one_too() {
     let agreement = |facts: &Facts| agreement::check(facts, &delivered(z(1, 3), z(1, 4)));
     let mut facts = facts();
-    assert!(matches!(agreement(&facts), Verdict::Broken(_)));
+    assert_matches!(agreement(&facts), Verdict::Broken(_));
     // What 2 had before it lost its files counts.
     facts.lost.insert(ServerId(2), z(1, 4));
     facts.durable.insert(ServerId(2), 0);
@@ -159,9 +160,9 @@ fn a_minority_commits_nothing_and_a_new_configuration_needs_the_old_one_too() {
     config.servers.retain(|server| ![2, 3].contains(&server.id));
     facts.configs.insert(z(1, 4), zk_service::quorum::View::new(config));
     facts.proposals.get_mut(&z(1, 4)).unwrap().config = z(1, 4);
-    assert!(matches!(agreement(&facts), Verdict::Broken(_)));
+    assert_matches!(agreement(&facts), Verdict::Broken(_));
     facts.durable.extend([4, 5].map(|id| (ServerId(id), z(1, 4))));
     assert_eq!(agreement(&facts), Verdict::Holds);
     facts.durable.insert(ServerId(2), z(1, 3));
-    assert!(matches!(agreement(&facts), Verdict::Broken(_)));
+    assert_matches!(agreement(&facts), Verdict::Broken(_));
 }

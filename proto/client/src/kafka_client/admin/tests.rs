@@ -1,6 +1,8 @@
 //! The admin client against a broker whose answers have no entries.
 #![allow(clippy::disallowed_methods, reason = "starts the tasks of a false broker")]
 
+use std::assert_matches;
+
 use proto::kafka::messages::api_versions::{ApiVersion, ApiVersionsResponse};
 use proto::kafka::messages::create_topics::{CreatableTopic, CreateTopicsResponse};
 use proto::kafka::messages::describe_configs::DescribeConfigsResponse;
@@ -79,7 +81,7 @@ async fn answer_without_the_requested_entry_is_an_error() {
     let created = cluster.create_topic(CreatableTopic::default(), 1000, false).await.unwrap();
     assert_eq!(created.error_code, UNANSWERED);
     let group = cluster.describe_group("g").await;
-    assert!(matches!(group, Err(AdminError::Refused(refusal)) if refusal.code == UNANSWERED));
+    assert_matches!(group, Err(AdminError::Refused(refusal)) if refusal.code == UNANSWERED);
     let described = cluster.describe_configs(Resource::Topic, &["t"], Keys::All).await.unwrap();
     assert_eq!(described[0].error_code, UNANSWERED);
     let altered = cluster.alter_configs(Resource::Topic, "t", [("key", None)], Tags::default());

@@ -202,15 +202,14 @@ impl Consumer {
         }
 
         // As in Java, the consumer goes on waiting, because the partition may be added.
-        if let Subscription::Partition((topic, index), _) = &self.subscription {
-            if let (Some(count), None) =
+        if let Subscription::Partition((topic, index), _) = &self.subscription
+            && let (Some(count), None) =
                 (known.get(topic), self.fetcher.leaders.entry(topic, *index))
-            {
-                let last = count - 1;
-                self.cluster.warn(format!(
-                    "partition {topic}-{index} does not exist: the topic's last partition is {last}"
-                ));
-            }
+        {
+            let last = count - 1;
+            self.cluster.warn(format!(
+                "partition {topic}-{index} does not exist: the topic's last partition is {last}"
+            ));
         }
 
         // A group rebalances if the partitions have changed. Its leader also watches the topics of the other members.

@@ -1,6 +1,7 @@
 //! Bytes that Kafka's own classes wrote, read and written again. How they came about stands in
 //! `integration-tests/golden/kafka/RewriteMessages.java`.
 
+use std::assert_matches;
 use std::collections::HashSet;
 
 use bytes::Bytes;
@@ -112,9 +113,9 @@ fn a_later_consumer_protocol_is_read_as_the_latest_known() {
 #[test]
 fn keys_of_consumer_offsets_are_distinguished() {
     let offset = OffsetsKey::read(&bytes("00010001670001740000000a")).expect("v1");
-    assert!(matches!(&offset, OffsetsKey::Offset(k) if k.group == "g" && k.partition == 10));
+    assert_matches!(&offset, OffsetsKey::Offset(k) if k.group == "g" && k.partition == 10);
     let group = OffsetsKey::read(&bytes("0002000167")).expect("v2");
-    assert!(matches!(&group, OffsetsKey::Group(k) if k.group == "g"));
+    assert_matches!(&group, OffsetsKey::Group(k) if k.group == "g");
     assert_eq!(OffsetsKey::read(&bytes("0003000167")), Ok(OffsetsKey::Unknown(3)));
     assert!(OffsetsKey::read(&bytes("00")).is_err());
 }

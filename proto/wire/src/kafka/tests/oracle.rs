@@ -115,10 +115,11 @@ fn scalar(rest: &mut &str) -> String {
 /// Ids: ours show Kafka's base64, the oracle's the usual form.
 fn plain_word(word: &str) -> String {
     let hex: String = word.chars().filter(|c| *c != '-').collect();
-    if word.len() == 36 && hex.len() == 32 {
-        if let Ok(id) = u128::from_str_radix(&hex, 16) {
-            return format!("{:?}", crate::kafka::Uuid(id.to_be_bytes()));
-        }
+    if word.len() == 36
+        && hex.len() == 32
+        && let Ok(id) = u128::from_str_radix(&hex, 16)
+    {
+        return format!("{:?}", crate::kafka::Uuid(id.to_be_bytes()));
     }
     word.to_owned()
 }

@@ -1,5 +1,7 @@
 //! Stories of the session machine, with the server's side played by hand.
 
+use std::assert_matches;
+
 use bytes::BytesMut;
 
 use super::watches::Registration;
@@ -93,7 +95,7 @@ impl Story {
     /// Dials, connects, and gets a session; the connect request.
     fn establish(&mut self) -> Vec<u8> {
         self.wait();
-        assert!(matches!(self.events().last(), Some(Event::Dial(_))));
+        assert_matches!(self.events().last(), Some(Event::Dial(_)));
         self.session.on_connected(self.now);
         let mut sent = self.sent();
         assert_eq!(sent.len(), 1);
@@ -168,10 +170,10 @@ fn a_lost_connection_fails_requests_and_sets_watches_again() {
     }
     let events = s.events();
     assert_eq!(events.len(), 1);
-    assert!(matches!(&events[0], Event::Watch(e) if e.path == "/x"));
+    assert_matches!(&events[0], Event::Watch(e) if e.path == "/x");
     s.answer(xid::SET_WATCHES, 78, ErrorCode::Ok, b"");
     s.answer(3, 78, ErrorCode::Ok, b"");
-    assert!(matches!(s.events()[..], [Event::Reply { id: 3, result: Ok(_), .. }]));
+    assert_matches!(s.events()[..], [Event::Reply { id: 3, result: Ok(_), .. }]);
 }
 
 #[test]
@@ -189,7 +191,7 @@ fn a_silent_server_is_pinged_and_left() {
     // 2/3 of 6000 after its last message.
     assert_eq!(s.events(), [Event::HangUp, Event::State(SessionState::Disconnected)]);
     s.wait();
-    assert!(matches!(s.events()[..], [Event::Dial(_)]));
+    assert_matches!(s.events()[..], [Event::Dial(_)]);
     // No answer to the dial: a second, twice as long when both have been tried, and half of the timeout at most.
     for limit in [1000, 2000, 2000, 3000] {
         let since = s.now;
@@ -197,7 +199,7 @@ fn a_silent_server_is_pinged_and_left() {
         assert_eq!(s.now, since + limit);
         assert_eq!(s.events(), [Event::HangUp]);
         s.wait();
-        assert!(matches!(s.events()[..], [Event::Dial(_)]));
+        assert_matches!(s.events()[..], [Event::Dial(_)]);
     }
 }
 
@@ -206,7 +208,7 @@ fn a_silent_server_is_pinged_and_left() {
 fn look_up_does_not_count_in_the_time_for_a_connection() {
     let mut s = Story::new(config());
     s.wait();
-    assert!(matches!(s.events()[..], [Event::Dial(_)]));
+    assert_matches!(s.events()[..], [Event::Dial(_)]);
     s.session.on_lookup_started();
     assert_eq!(s.session.poll_timeout(), None);
     s.session.handle_timeout(30_000);
@@ -225,7 +227,7 @@ fn a_request_waits_until_every_server_has_been_tried() {
     s.submit(1, OpCode::Exists, None);
     let tried = |s: &mut Story| {
         s.wait();
-        assert!(matches!(s.events()[..], [Event::Dial(_)]));
+        assert_matches!(s.events()[..], [Event::Dial(_)]);
         s.session.on_connected(s.now);
         s.session.on_disconnected(s.now);
         s.events()
@@ -261,10 +263,7 @@ fn an_expired_session_is_reported_once() {
         ]
     );
     s.submit(2, OpCode::Exists, None);
-    assert!(matches!(
-        s.events()[..],
-        [Event::Reply { result: Err(ErrorCode::SessionExpired), .. }]
-    ));
+    assert_matches!(s.events()[..], [Event::Reply { result: Err(ErrorCode::SessionExpired), .. }]);
 }
 
 #[test]
@@ -305,10 +304,10 @@ fn replies_out_of_order_and_oversize_frames_drop_the_connection() {
     s.establish();
     s.submit(1, OpCode::Sync, None);
     s.answer(2, 1, ErrorCode::Ok, b"");
-    assert!(matches!(
+    assert_matches!(
         s.events()[..],
         [Event::HangUp, Event::Reply { id: 1, result: Err(ErrorCode::ConnectionLoss), .. }, _]
-    ));
+    );
     let mut s = Story::new(config());
     s.establish();
     let mut input = BytesMut::from(&[0x7f, 0xff, 0xff, 0xff][..]);
@@ -346,16 +345,16 @@ fn removing_watches_tells_which() {
         |local| Registration::Remove { path: "/app/x".into(), kind: WatcherType::Any, local };
     s.submit(1, OpCode::RemoveWatches, Some(remove(false)));
     s.answer(1, 1, ErrorCode::Ok, b"");
-    assert!(matches!(s.events()[..], [Event::Reply { result: Err(ErrorCode::NoWatcher), .. }]));
+    assert_matches!(s.events()[..], [Event::Reply { result: Err(ErrorCode::NoWatcher), .. }]);
     s.submit(2, OpCode::GetChildren2, Some(Registration::Child("/app/x".into())));
     s.answer(2, 1, ErrorCode::Ok, b"");
     s.submit(3, OpCode::RemoveWatches, Some(remove(true)));
     s.events();
     s.session.on_disconnected(s.now);
     let events = s.events();
-    assert!(matches!(&events[0], Event::Watch(e)
-        if e.path == "/x" && e.state == SessionState::Disconnected && e.zxid == -1));
-    assert!(matches!(events[1], Event::Reply { id: 3, result: Ok(_), .. }));
+    assert_matches!(&events[0], Event::Watch(e)
+        if e.path == "/x" && e.state == SessionState::Disconnected && e.zxid == -1);
+    assert_matches!(events[1], Event::Reply { id: 3, result: Ok(_), .. });
 }
 
 proptest::proptest! {

@@ -40,10 +40,11 @@ pub(super) fn find_stopped_server(
 
             if kind.is_dir() && depth < MAX_DEPTH {
                 folders.push_back((entry.path(), depth + 1));
-            } else if kind.is_file() && (name.ends_with(".properties") || name.ends_with(".cfg")) {
-                if let Some(server) = read_server(&entry.path(), known_folders) {
-                    return Some(server);
-                }
+            } else if kind.is_file()
+                && (name.ends_with(".properties") || name.ends_with(".cfg"))
+                && let Some(server) = read_server(&entry.path(), known_folders)
+            {
+                return Some(server);
             }
         }
     }

@@ -516,10 +516,10 @@ impl Rollout<'_> {
         self.settle();
 
         let is_subject = |n: &usize| layout.server_ids[*n] == Some(id);
-        if !list.contains_key(&id) {
-            if let Some(n) = self.present().into_iter().find(is_subject) {
-                self.stop(n, ZooKeeper);
-            }
+        if !list.contains_key(&id)
+            && let Some(n) = self.present().into_iter().find(is_subject)
+        {
+            self.stop(n, ZooKeeper);
         }
 
         self.members = list;

@@ -1,5 +1,7 @@
 //! Writes that travel: from a learner's client to the leader and back.
 
+use std::assert_matches;
+
 use super::ensemble::{Down, Ensemble, Member};
 use super::*;
 use crate::core::io::FromQuorum;
@@ -138,7 +140,7 @@ fn a_role_ends_with_every_connection_closed_and_what_is_not_committed() {
     let before = node.server.database().last_zxid();
     let mut out = Vec::new();
     let retired = node.server.retire(&mut out);
-    assert!(matches!(out[..], [Output::Close { conn }] if conn == a.client.conn));
+    assert_matches!(out[..], [Output::Close { conn }] if conn == a.client.conn);
     assert_eq!(retired.database.last_zxid(), before);
     assert_eq!(retired.unapplied, [node.log.last().unwrap().clone()]);
     let mut db = retired.database;

@@ -1,5 +1,7 @@
 //! Records that Java would not read again are not written.
 
+use std::assert_matches;
+
 use super::*;
 
 #[test]
@@ -111,7 +113,7 @@ fn a_write_that_grows_beyond_what_java_reads_is_refused() {
     };
     let made = (19_700..20_000).take_while(|&len| {
         let made = w.call(&mut c, OpCode::Create, &sequential(len)).ok();
-        assert!(matches!(made, Ok(_) | Err(ErrorCode::BadArguments)));
+        assert_matches!(made, Ok(_) | Err(ErrorCode::BadArguments));
         made.is_ok()
     });
     assert!((100..250).contains(&made.count()));

@@ -1,5 +1,6 @@
 //! Dialing, closing and reporting of election connections.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -119,10 +120,8 @@ fn connection_of_the_lower_id_is_used_when_dialling_back_fails() {
     orders(|out| two.on_accepted(Wire(1), ip(1), from(1), at(1), out));
     let why = "h1:3888: no answer in 5000 ms";
     let out = orders(|out| two.on_dial_failed(ServerId(1), DialFailure::Other, why, at(5001), out));
-    assert!(
-        matches!(&out[0], Order::Warn(text) if text.contains(why) && text.contains("server 1 has made is used")),
-        "{out:?}"
-    );
+    assert_matches!(&out[0], Order::Warn(text) if text.contains(why) && text.contains("server 1 has made is used"),
+        "{out:?}");
     assert_eq!(out[1..], kept(Wire(1), 1));
     assert_eq!(two.connected_servers(), [ServerId(1)]);
     let write = Order::Write { wire: Wire(1), message: message() };
@@ -195,7 +194,7 @@ fn an_unreachable_server_is_logged_once_a_minute() {
         assert_eq!(out, [reach(true)], "logged already");
     }
     let out = orders(|out| three.on_dialled(ServerId(1), Wire(10), ip(1), at(133_000), out));
-    assert!(matches!(&out[0], Order::Info(text) if text.contains("reach again")), "{out:?}");
+    assert_matches!(&out[0], Order::Info(text) if text.contains("reach again"), "{out:?}");
 }
 
 #[test]
@@ -228,10 +227,8 @@ fn an_id_that_is_given_twice_names_both() {
     assert_eq!(out, [Order::Close { wire: Wire(2) }], "logged once");
     orders(|out| one.on_accepted(Wire(3), ip(3), from(3), at(2), out));
     let out = orders(|out| one.on_accepted(Wire(4), ip(4), from(3), at(3), out));
-    assert!(
-        matches!(&out[0], Order::Warn(text) if text.contains("Two hosts say that they are server 3: 10.0.0.3")),
-        "{out:?}"
-    );
+    assert_matches!(&out[0], Order::Warn(text) if text.contains("Two hosts say that they are server 3: 10.0.0.3"),
+        "{out:?}");
 }
 
 #[test]
@@ -303,8 +300,8 @@ fn name_without_an_address_gets_a_warning_only_if_it_stays_so() {
         orders(|out| links.on_dial_failed(ServerId(1), DialFailure::Unresolved, "h1", at(ms), out))
     };
 
-    assert!(matches!(fail(1)[..], [Order::Info(_)]));
-    assert!(matches!(fail(61_000)[..], [Order::Warn(_)]));
+    assert_matches!(fail(1)[..], [Order::Info(_)]);
+    assert_matches!(fail(61_000)[..], [Order::Warn(_)]);
 }
 
 #[test]

@@ -18,8 +18,6 @@
 //! - One fresh voter and one that lags are a quorum after the wait of `election/machine/empty.rs`. So a voter is formatted again
 //!   only while the others run.
 
-use proto_runtime::sync::MutexGuard;
-
 use super::{Voter, VoterError};
 use crate::extensions::greeting::Mismatch;
 use crate::ids::{Epoch, Membership, QuorumId, Zxid};

@@ -266,6 +266,8 @@ fn count(what: &'static str, n: i32) -> Result<i32, WireError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::tree::EphemeralTypes;
 
@@ -334,10 +336,10 @@ mod tests {
         }
         let mut other = bytes.clone();
         *other.last_mut().unwrap() = b'!';
-        assert!(matches!(take(&other), Err(WireError::Signature(_))));
-        assert!(matches!(take(&[0xff, 0, 0, 0]), Err(WireError::Negative("sessions"))));
+        assert_matches!(take(&other), Err(WireError::Signature(_)));
+        assert_matches!(take(&[0xff, 0, 0, 0]), Err(WireError::Negative("sessions")));
         let long = [0, 0, 0, 0, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff];
-        assert!(matches!(take(&long), Err(WireError::TooLong { .. })));
+        assert_matches!(take(&long), Err(WireError::TooLong { .. }));
     }
 
     proptest::proptest! {

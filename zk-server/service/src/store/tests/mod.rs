@@ -7,6 +7,7 @@ mod order;
 mod pairing;
 mod scrub;
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -187,7 +188,7 @@ fn zeros_before_more_than_one_batch_are_damage() {
         bytes[zeros].fill(0);
         fs::write(&path, &bytes).unwrap();
         let error = start(dir.path()).unwrap_err();
-        assert!(matches!(error, StoreError::DamagedLog { .. }), "{error}");
+        assert_matches!(error, StoreError::DamagedLog { .. }, "{error}");
         assert!(fs::read(&path).unwrap() == bytes);
 
         let unsynced = StoreConfig { force_sync: false, ..config(dir.path()) };
@@ -273,7 +274,7 @@ fn record_is_kept_if_an_unwritten_sector_explains_one_bit_of_its_checksum() {
             damaged[at] ^= 4;
             fs::write(&path, &damaged).unwrap();
             let error = start(dir.path()).unwrap_err();
-            assert!(matches!(error, StoreError::DamagedLog { .. }), "byte {at}: {error}");
+            assert_matches!(error, StoreError::DamagedLog { .. }, "byte {at}: {error}");
         }
 
         fs::write(&path, &torn).unwrap();
@@ -319,7 +320,7 @@ fn damage_in_an_older_log_counts_only_when_something_is_missing() {
     bytes[end - 20] ^= 1;
     fs::write(&path, &bytes).unwrap();
     let error = start(dir.path()).unwrap_err();
-    assert!(matches!(error, StoreError::DamagedLog { last_good: Zxid(2), .. }));
+    assert_matches!(error, StoreError::DamagedLog { last_good: Zxid(2), .. });
     assert_eq!(cut::discard_from_damage(&RealDisk, &path).unwrap().copies.len(), 2);
     assert_eq!(start(dir.path()).unwrap().1.applied, [1, 2]);
 }
@@ -346,7 +347,7 @@ fn a_changed_bit_at_the_end_of_an_older_log_is_no_torn_end() {
         let mut bytes = sound.clone();
         bytes[at] ^= 1 << (at % 8);
         let error = starts(&bytes).unwrap_err();
-        assert!(matches!(error, StoreError::DamagedLog { .. }), "{at}: {error}");
+        assert_matches!(error, StoreError::DamagedLog { .. }, "{at}: {error}");
     }
     for torn in begin + 1..end {
         let mut bytes = sound.clone();
@@ -374,11 +375,9 @@ fn a_log_that_is_missing_between_two_stops_the_start() {
     fs::rename(file(&dir, "log.4"), dir.path().join("log.4")).unwrap();
     let error = start(dir.path()).unwrap_err();
     let (last, next) = (Zxid(3), Zxid(5));
-    assert!(
-        matches!(&error, StoreError::Hole { last: l, next: n, path, .. }
-            if (*l, *n) == (last, next) && path.ends_with("log.5")),
-        "{error}"
-    );
+    assert_matches!(&error, StoreError::Hole { last: l, next: n, path, .. }
+            if (*l, *n) == (last, next) && path.ends_with("log.5"),
+        "{error}");
     fs::rename(dir.path().join("log.4"), file(&dir, "log.4")).unwrap();
     assert_eq!(start(dir.path()).unwrap().1.zxid, 1 << 32 | 1);
 }
@@ -619,7 +618,7 @@ fn a_log_may_give_back_what_it_has_reserved_while_it_is_read() {
         assert_eq!(log.advance().unwrap(), reader::Step::Entry);
     }
     store.roll().unwrap();
-    assert!(matches!(log.advance().unwrap(), reader::Step::End(_)));
+    assert_matches!(log.advance().unwrap(), reader::Step::End(_));
 }
 
 #[test]
@@ -648,7 +647,7 @@ proptest::proptest! {
         let whole = keep.saturating_sub(16) / RECORD;
         match start(dir.path()) {
             Ok((_, model, _)) => assert!(model.applied.len() >= whole.min(3)),
-            Err(e) => assert!(matches!(e, StoreError::DamagedLog { .. }), "{e}"),
+            Err(e) => assert_matches!(e, StoreError::DamagedLog { .. }, "{e}"),
         }
         let mut broken = b"ZKSN\0\0\0\x02".to_vec();
         broken.extend(snapshot);

@@ -1,5 +1,6 @@
 //! Orders to the owner of the files, on a real folder.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -159,7 +160,7 @@ fn a_cut_below_the_oldest_snapshot_is_refused() {
     std::fs::remove_file(dir.path().join("version-2/snapshot.0")).unwrap();
     let orders = vec![DiskOrder::Truncate { zxid: Zxid(5) }];
     let result = worker.execute_orders(orders, &mut Inline::default(), &mut Vec::new());
-    assert!(matches!(result, Err(StoreError::CannotCut { .. })));
+    assert_matches!(result, Err(StoreError::CannotCut { .. }));
 }
 
 #[test]
@@ -245,7 +246,7 @@ fn a_damaged_member_is_refilled() {
     let store = || Store::open(Arc::new(RealDisk), StoreConfig::new(dir.path())).unwrap();
     let settings = DatabaseSettings::default();
     let refused = Worker::open(store(), settings).unwrap_err();
-    assert!(matches!(refused, StoreError::DamagedSnapshot { .. }), "{refused}");
+    assert_matches!(refused, StoreError::DamagedSnapshot { .. }, "{refused}");
     // As often as it starts, until it has something better.
     for _ in 0..2 {
         let (mut worker, loaded) = Worker::open_member(store(), settings).unwrap();

@@ -1,5 +1,6 @@
 //! Starts with a `dataDir` and a `dataLogDir` that do not belong together.
 
+use std::assert_matches;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -61,10 +62,8 @@ impl Machine {
     fn assert_refused(&self, expected: Mismatch) {
         for _ in 0..2 {
             let error = self.start().unwrap_err();
-            assert!(
-                matches!(error, StoreError::Unpaired { mismatch, .. } if mismatch == expected),
-                "{error}"
-            );
+            assert_matches!(error, StoreError::Unpaired { mismatch, .. } if mismatch == expected,
+                "{error}");
         }
     }
 }
@@ -192,7 +191,7 @@ fn unreadable_pairing_is_refused_until_it_is_removed() {
     let machine = Machine::new();
     let path = machine.data.join("version-2/pairing");
     fs::write(&path, "version 1\nid").unwrap();
-    assert!(matches!(machine.start(), Err(StoreError::BadPairing { .. })));
+    assert_matches!(machine.start(), Err(StoreError::BadPairing { .. }));
     fs::remove_file(path).unwrap();
     assert_eq!(machine.start().unwrap(), 3);
 }
@@ -206,7 +205,7 @@ fn purge_keeps_the_logs_of_another_server() {
     }
     mount(&machine.logs, &copy(&other.logs));
     let refused = machine.open().purge(3, &mut |_| {});
-    assert!(matches!(refused, Err(StoreError::Unpaired { .. })));
+    assert_matches!(refused, Err(StoreError::Unpaired { .. }));
     assert!(machine.logs.join("version-2/log.1").exists());
 }
 

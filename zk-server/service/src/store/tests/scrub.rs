@@ -1,5 +1,6 @@
 //! The scrub's verdicts, and the files that a repair leaves.
 
+use std::assert_matches;
 use std::fs;
 use std::sync::Arc;
 
@@ -154,13 +155,13 @@ fn damaged_snapshot_leaves_alone_unless_it_came_from_a_leader() {
 fn log_stays_until_a_whole_snapshot_has_all_of_it() {
     let server = Server::with_logs(&[&[1, 2, 3]]);
     server.flip("log.1", 40);
-    assert!(matches!(server.repair(2), Err(RepairError::Uncommitted)));
+    assert_matches!(server.repair(2), Err(RepairError::Uncommitted));
 
     let folders = server.folders();
     let plan = plan_repair(&folders, &server.damaged(), None, Zxid(3), server.end()).unwrap();
     let written = server.store.snapshots().write(&Model::at(3, 1)).unwrap();
     server.flip("snapshot.3", 40);
-    assert!(matches!(plan.set_aside(&folders, &written), Err(RepairError::BadSnapshot { .. })));
+    assert_matches!(plan.set_aside(&folders, &written), Err(RepairError::BadSnapshot { .. }));
     assert!(kept(&server.dir).is_empty());
 }
 

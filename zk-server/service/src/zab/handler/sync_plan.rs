@@ -130,6 +130,8 @@ fn plan_from_history(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::tree::EphemeralTypes;
     use crate::zab::testing::{database, record, zxid as z};
@@ -165,7 +167,7 @@ mod tests {
         assert_eq!(plan(3, &db, &DEFAULT), Plan::Trunc { to: Zxid(1) });
         assert_eq!(plan(1, &db, &DEFAULT), diff(1, &[]));
         assert_eq!(plan(0, &db, &NO_LOG), Plan::Snap);
-        assert!(matches!(plan(0, &db, &DEFAULT), Plan::ReadLog { .. }));
+        assert_matches!(plan(0, &db, &DEFAULT), Plan::ReadLog { .. });
     }
 
     /// Java: `testCommittedLog`.
@@ -192,7 +194,7 @@ mod tests {
         for kept in [0, 1, 3] {
             let db = leader(&[1, 2, 3, 4, 5, 6, 7], kept);
             let of = |learner, log: &[i64]| plan_after_reading(learner, &db, log);
-            assert!(matches!(plan(3, &db, &DEFAULT), Plan::ReadLog { .. }));
+            assert_matches!(plan(3, &db, &DEFAULT), Plan::ReadLog { .. });
             assert_eq!(of(3, &[3, 4, 5, 6, 7, 8]), diff(7, &[4, 5, 6, 7]));
             assert_eq!(of(3, &[2, 3, 4, 5, 6, 7]), diff(7, &[4, 5, 6, 7]));
             assert_eq!(of(3, &[4, 5, 6, 7]), Plan::Snap, "begins too late");
@@ -219,7 +221,7 @@ mod tests {
                 applied.expect("a record that can be applied");
                 db.committed_mut().push(Zxid(zxid), record(zxid));
             }
-            assert!(matches!(plan(z(9, 5), &db, &DEFAULT), Plan::ReadLog { .. }));
+            assert_matches!(plan(z(9, 5), &db, &DEFAULT), Plan::ReadLog { .. });
             let of_log = plan_after_reading(z(9, 5), &db, &[z(9, 4), z(9, 5)]);
             assert_eq!(of_log, Plan::Snap);
         }

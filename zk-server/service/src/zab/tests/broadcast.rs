@@ -1,5 +1,7 @@
 //! An established leader: commits in order, pings, syncs, sessions, reconfigurations.
 
+use std::assert_matches;
+
 use bytes::Bytes;
 use proto::quorum::PacketType::*;
 use proto::quorum::payload::Request;
@@ -285,20 +287,20 @@ fn forwarded_request_reaches_the_server() {
     assert_eq!(*remote.ids, [Identity::new("ip", "10.0.0.7")]);
     let ask = proto::quorum::Revalidate { session: 77, timeout_ms: 4000 };
     alone.gets(3, ask.packet());
-    assert!(matches!(
+    assert_matches!(
         alone.out[..],
         [Effect::Revalidate { link: LinkId(3), session: SessionId(77), timeout_ms: 4000 }]
-    ));
+    );
     alone.leader.on_revalidated(LinkId(3), SessionId(77), true, at(1), &mut alone.out);
     assert_eq!(alone.to(3), [(Revalidate, -1)]);
     let touch = proto::quorum::Touch { session: 77, timeout_ms: 4000 };
     alone.gets(3, proto::quorum::Touch::ping_reply(z(5, 0), [touch]));
-    assert!(matches!(alone.out.last(), Some(Effect::Touch { session: SessionId(77), .. })));
+    assert_matches!(alone.out.last(), Some(Effect::Touch { session: SessionId(77), .. }));
     for kind in [Request, Revalidate, Ping] {
         alone.out.clear();
         let mut fresh = Alone::new(view(3, 0), false, &[2, 3], &[]);
         fresh.gets(2, QuorumPacket::with_data(kind, 0, &b"short"[..]));
-        assert!(matches!(fresh.out[..], [Effect::Close { link: LinkId(2) }, Effect::Log(_)]));
+        assert_matches!(fresh.out[..], [Effect::Close { link: LinkId(2) }, Effect::Log(_)]);
     }
 }
 
@@ -306,7 +308,7 @@ fn forwarded_request_reaches_the_server() {
 fn the_end_of_an_epochs_zxids_ends_the_epoch() {
     let mut alone = Alone::new(view(3, 0), false, &[2, 3], &[]);
     alone.write(z(5, 0xffff_ffff), None);
-    assert!(matches!(alone.out.last(), Some(Effect::Abandon { .. })));
+    assert_matches!(alone.out.last(), Some(Effect::Abandon { .. }));
 }
 
 #[test]
@@ -362,5 +364,5 @@ fn pongs_touch_sessions() {
         touched.filter(|e| matches!(e, Effect::Touch { session: SessionId(7), .. })).count(),
         2
     );
-    assert!(matches!(world.node(1).role, Role::Leading(_)));
+    assert_matches!(world.node(1).role, Role::Leading(_));
 }

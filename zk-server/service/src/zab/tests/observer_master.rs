@@ -1,5 +1,7 @@
 //! Observers that a follower serves: what they are sent, what is forwarded to the leader, and how answers are routed back.
 
+use std::assert_matches;
+
 use bytes::Bytes;
 use proto::quorum::PacketType::*;
 use proto::quorum::payload::{Request, Revalidate, Revalidated};
@@ -194,7 +196,7 @@ fn answers_to_sync_go_to_their_senders() {
     assert_eq!(master.sent(OBSERVERS[1]), [(Sync, 0)]);
     master.out.clear();
     master.gets(UP, answer());
-    assert!(matches!(master.out[..], [Effect::Synced]));
+    assert_matches!(master.out[..], [Effect::Synced]);
     master.out.clear();
     master.learner.on_link_closed(OBSERVERS[0], "cut", at(1), &mut master.out);
     master.out.clear();

@@ -1,6 +1,8 @@
 //! Each way to bring a learner up to date, between our own leader and learner, and what leaders of
 //! Java's send that ours does not.
 
+use std::assert_matches;
+
 use bytes::Bytes;
 use proto::quorum::PacketType::*;
 use proto::quorum::{PacketType, QuorumPacket};
@@ -364,10 +366,10 @@ fn a_snapshot_is_saved_before_it_is_used() {
     alone.learner.on_snapshot(LINK, Box::new(db), at(1), &mut alone.out);
     alone.proposal(z(5, 1));
     alone.commit(z(5, 1));
-    assert!(matches!(
+    assert_matches!(
         &alone.out[..],
         [Effect::Disk(DiskOrder::SaveSnapshot(_)), Effect::Install(_), Effect::Apply { .. }]
-    ));
+    );
 }
 
 #[test]

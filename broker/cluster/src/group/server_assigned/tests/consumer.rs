@@ -1,5 +1,7 @@
 //! The protocol of consumer groups, and the membership of share groups.
 
+use std::assert_matches;
+
 use broker_common::config::group::Assignor;
 
 use super::*;
@@ -156,7 +158,7 @@ fn pattern_is_resolved_again_and_protects_its_offsets() {
     w.ask(&beat("a", LEAVE_EPOCH)).unwrap();
     w.wait(1000);
     assert_eq!(w.coordinator.list(&[]).1, []);
-    assert!(matches!(w.records().last(), Some(Record::Group { value: None, .. })));
+    assert_matches!(w.records().last(), Some(Record::Group { value: None, .. }));
 }
 
 #[test]

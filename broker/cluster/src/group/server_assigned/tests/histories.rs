@@ -176,8 +176,8 @@ fn owned_partitions(clients: &[Client]) -> Vec<i32> {
 
 fn run(seed: u64) {
     let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
-    let is_mixed = seed % 3 != 0;
-    let max_rewritten_bytes = if seed % 4 == 0 { usize::MAX } else { 0 };
+    let is_mixed = !seed.is_multiple_of(3);
+    let max_rewritten_bytes = if seed.is_multiple_of(4) { usize::MAX } else { 0 };
     let mut w = World::new(Config { max_rewritten_bytes, ..Config::default() });
     w.set_topic("t", TOPIC, PARTITIONS);
     let mut clients: Vec<Client> = (0..4).map(|_| Client::new(&mut dice, is_mixed)).collect();

@@ -1,5 +1,7 @@
 //! Groups with many members and topics: the size of their writes, and their limits.
 
+use std::assert_matches;
+
 use super::*;
 use crate::group::server_assigned::describe::AnswerBudget;
 
@@ -32,7 +34,7 @@ impl Large {
             let request =
                 HeartbeatRequest { kind, session_timeout_ms: i32::MAX, ..join(&format!("m{n}")) };
             match kind {
-                GroupKind::Consumer if n % 2 == 0 => matching(topics.clone(), request),
+                GroupKind::Consumer if n.is_multiple_of(2) => matching(topics.clone(), request),
                 _ => HeartbeatRequest { topics: Some(topics.clone()), ..request },
             }
         };
@@ -114,7 +116,7 @@ fn changed_subscriptions_and_static_members_outlive_the_coordinator() {
     large.w.assert_log_has_the_group();
     large.members.push(fixed(join("successor")));
     large.reconcile();
-    assert!(matches!(large.w.records().last(), Some(Record::Changes { .. })));
+    assert_matches!(large.w.records().last(), Some(Record::Changes { .. }));
     let before = large.w.coordinator.describe_server_assigned("g", GroupKind::Consumer);
     large.w.move_coordinator();
     large.reconcile();

@@ -1,5 +1,7 @@
 //! Classic members in a consumer group, and changes of a group's kind.
 
+use std::assert_matches;
+
 use broker_common::config::group::MigrationPolicy;
 
 use super::*;
@@ -111,7 +113,7 @@ fn group_with_user_data_in_its_assignments_stays_classic() {
         assert_eq!(w.ask(&join("new")), Err(ErrorCode::GROUP_ID_NOT_FOUND));
     }
     assert_eq!(w.classic_heartbeat(&old, 1), ErrorCode::NONE);
-    assert!(matches!(&w.warnings[..], [one] if one.contains("stream")), "{:?}", w.warnings);
+    assert_matches!(&w.warnings[..], [one] if one.contains("stream"), "{:?}", w.warnings);
 }
 
 #[test]

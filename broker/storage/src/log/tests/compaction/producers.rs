@@ -1,5 +1,7 @@
 //! Compaction and the sequence numbers of idempotent producers.
 
+use std::assert_matches;
+
 use super::*;
 
 /// Appends a value of the key `k` for an idempotent producer, and leaves it uncommitted.
@@ -86,7 +88,7 @@ fn idempotent_producer_continues_after_a_start_without_snapshots() {
     }
     drop(log);
     let mut log = reload(dir.path());
-    assert!(matches!(send_value(&mut log, 9), Err(LogError::OutOfOrderSequence(_))));
+    assert_matches!(send_value(&mut log, 9), Err(LogError::OutOfOrderSequence(_)));
     assert!(send_value(&mut log, 2).unwrap().duplicate);
     send_value(&mut log, 3).unwrap();
 }

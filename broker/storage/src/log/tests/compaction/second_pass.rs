@@ -1,5 +1,7 @@
 //! Batches that the second pass of a compaction drops by their headers, and those that it has to decode.
 
+use std::assert_matches;
+
 use proto::records::{BatchHeader, V2_OVERHEAD};
 
 use super::*;
@@ -89,7 +91,7 @@ fn damage_between_the_passes_gets_no_new_checksum() {
     seal(&mut log);
     let path = dir.path().join(segment::file_name(0, ".log"));
     let error = job(&log, NOW).run(buffers(100), &mut Decay(Some(path))).unwrap_err();
-    assert!(matches!(error, CleanError::Damaged { segment: 0, position: 0, .. }), "{error}");
+    assert_matches!(error, CleanError::Damaged { segment: 0, position: 0, .. }, "{error}");
 }
 
 #[test]
@@ -108,7 +110,7 @@ fn batch_beyond_the_memory_stops_either_pass_and_loses_nothing() {
         let before = committed(&mut log);
         let small = CleanerBuffers { decompressed: 500, ..buffers(100) };
         let error = compact(&mut log, small, NOW).unwrap_err();
-        assert!(matches!(error, CleanError::TooLarge { segment: 0, limit: 500, .. }), "{error}");
+        assert_matches!(error, CleanError::TooLarge { segment: 0, limit: 500, .. }, "{error}");
         crate::log::remove_unfinished(dir.path());
         assert_eq!(committed(&mut log), before);
         compact(&mut log, buffers(100), NOW).unwrap();

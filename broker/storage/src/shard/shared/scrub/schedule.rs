@@ -122,10 +122,10 @@ impl Schedule {
             return known.pass;
         }
 
-        if self.requests.len() == MAX_REQUESTS {
-            if let Some(oldest) = self.requests.iter().position(|one| one.pass.is_done) {
-                self.requests.remove(oldest);
-            }
+        if self.requests.len() == MAX_REQUESTS
+            && let Some(oldest) = self.requests.iter().position(|one| one.pass.is_done)
+        {
+            self.requests.remove(oldest);
         }
 
         let pass = RequestedPass::default();

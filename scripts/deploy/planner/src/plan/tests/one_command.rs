@@ -1,5 +1,7 @@
 //! Backups, restores, changes of settings and cloned cards.
 
+use std::assert_matches;
+
 use super::model::World;
 use super::{Event, run_after};
 use crate::facts::Service::{Kafka, ZooKeeper};
@@ -225,7 +227,7 @@ fn server_that_a_setting_has_stopped_starts_without_it() {
     world.run(&Options { changes, ..Options::default() }, usize::MAX).unwrap();
     let own_steps =
         Vec::from_iter(world.done.iter().filter(|(n, _)| *n == 1).map(|(_, step)| step));
-    assert!(matches!(own_steps[..], [Step::Configure(_), Step::Start(Kafka)]), "{own_steps:?}");
+    assert_matches!(own_steps[..], [Step::Configure(_), Step::Start(Kafka)], "{own_steps:?}");
 }
 
 #[test]

@@ -268,12 +268,10 @@ impl Stretches {
 
         // Two logs with the same epoch at an offset have the same history up to there.
         if let (Some(own), Some(peer)) = (stretch.content.own.batch(), stretch.content.peer.batch())
+            && own.header.offset == peer.header.offset
+            && own.header.leader_epoch != peer.header.leader_epoch
         {
-            if own.header.offset == peer.header.offset
-                && own.header.leader_epoch != peer.header.leader_epoch
-            {
-                return Err(Interrupted::ByPeer);
-            }
+            return Err(Interrupted::ByPeer);
         }
         Ok(Some(stretch))
     }

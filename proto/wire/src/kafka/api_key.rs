@@ -15,26 +15,6 @@ pub trait Request: Message {
 }
 
 macro_rules! apis {
-    (
-        $( $name:ident = $key:literal, $module:ident, $request:ident, $response:ident; )*
-        ;
-        $( $name_4:ident = $key_4:literal, $module_4:ident, $request_4:ident, $response_4:ident; )*
-    ) => {
-        apis! {
-            $( $name = $key, $module, $request, $response; )*
-            $( $name_4 = $key_4, $module_4, $request_4, $response_4; )*
-        }
-
-        /// Calls `$with!(message)` for the messages that Kafka 3.9 has in all of their versions.
-        #[cfg(test)]
-        macro_rules! for_each_message_of_3_9 {
-            ($with:ident) => {
-                $( $with!($module::$request); $with!($module::$response); )*
-            };
-        }
-        #[cfg(test)]
-        pub(super) use for_each_message_of_3_9;
-    };
     ($( $name:ident = $key:literal, $module:ident, $request:ident, $response:ident; )*) => {
         /// The APIs of this broker, named and numbered as in Java.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -231,7 +211,6 @@ apis! {
     DescribeTransactions = 65, describe_transactions, DescribeTransactionsRequest, DescribeTransactionsResponse;
     ListTransactions = 66, list_transactions, ListTransactionsRequest, ListTransactionsResponse;
     AllocateProducerIds = 67, allocate_producer_ids, AllocateProducerIdsRequest, AllocateProducerIdsResponse;
-    ;
     // Kafka 4 has added these requests, or versions of them.
     ConsumerGroupHeartbeat = 68, consumer_group_heartbeat, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse;
     ConsumerGroupDescribe = 69, consumer_group_describe, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse;

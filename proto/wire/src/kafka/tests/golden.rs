@@ -20,7 +20,7 @@ const KAFKA_3_9: &str =
 const KAFKA_2_7: &str =
     include_str!("../../../../../integration-tests/golden/kafka/messages-kafka-2.7.0.hex");
 
-fn bytes(hex: &str) -> Bytes {
+pub(super) fn bytes(hex: &str) -> Bytes {
     (0..hex.len())
         .step_by(2)
         .map(|i| u8::from_str_radix(&hex[i..i + 2], 16).expect("hex"))

@@ -1,14 +1,16 @@
 //! Every message in every version against crate `kafka-protocol`, in both directions: what ours
 //! wrote, the oracle reads as the same fields and writes as the same bytes.
+//!
+//! The oracle follows Kafka 4. For each version that Kafka 4 has dropped, the classes of Kafka 3.9.2 have recorded bytes and fields.
 
 use bytes::BytesMut;
-use kafka_protocol::protocol as oracle;
+use kafka_protocol::{messages as theirs, protocol as oracle};
 use proptest::prelude::*;
 
 use super::sample::Sampler;
-use super::{CASES, read_whole};
+use super::{CASES, golden, read_whole};
 use crate::kafka::ApiKey;
-use crate::kafka::api_key::for_each_message_of_3_9;
+use crate::kafka::api_key::for_each_message;
 use crate::kafka::decode::Decoder;
 use crate::kafka::encode::Encoder;
 use crate::kafka::header::RequestHeader;
@@ -20,8 +22,59 @@ use crate::kafka::wire::Message;
 /// Where the version has it, the comparison of bytes tells them apart.
 const NOTHING: &str = "None";
 
-/// A topic id that is not set. The oracle has no such field where only Kafka 4's versions use it.
-const NO_TOPIC_ID: &str = "topic_id:AAAAAAAAAAAAAAAAAAAAAA";
+/// Fields with their defaults, which only one side has: the other side has none of their versions.
+/// A field with another value stays in the comparison.
+const UNSET_FIELDS: [&str; 25] = [
+    // only in ours
+    "commit_timestamp:-1",
+    "is_default:false",
+    "max_num_offsets:1",
+    "old_style_offsets:None",
+    "topic_name:None",
+    // only in the oracle's
+    "allow_replication_factor_change:true",
+    "cluster_id:None",
+    "enable_2_pc:false",
+    "error_code:0",
+    "error_message:None",
+    "high_watermark:9223372036854775807",
+    "include_fenced_brokers:false",
+    "is_cordoned:false",
+    "is_fenced:false",
+    "keep_prepared_txn:false",
+    "node_id:-1",
+    "ongoing_txn_producer_epoch:-1",
+    "ongoing_txn_producer_id:-1",
+    "partition_max_bytes:0",
+    "producer_epoch:-1",
+    "producer_id:-1",
+    "timeout_ms:0",
+    "topic_id:AAAAAAAAAAAAAAAAAAAAAA",
+    "transaction_version:0",
+    "transactional_id_pattern:None",
+];
+
+const DROPPED_VERSIONS: &str =
+    include_str!("../../../../../integration-tests/golden/kafka/dropped-versions-kafka-3.9.2.txt");
+
+/// Expands to `$known` if the oracle has the API of this module, and else to `$dropped`.
+macro_rules! if_known {
+    (leader_and_isr, $known:expr, $dropped:expr) => {
+        $dropped
+    };
+    (stop_replica, $known:expr, $dropped:expr) => {
+        $dropped
+    };
+    (update_metadata, $known:expr, $dropped:expr) => {
+        $dropped
+    };
+    (controlled_shutdown, $known:expr, $dropped:expr) => {
+        $dropped
+    };
+    ($module:ident, $known:expr, $dropped:expr) => {
+        $known
+    };
+}
 
 /// A debug text with the two crates' differences taken out: names of types, forms of wrappers.
 fn plain(debug: &str) -> String {
@@ -51,6 +104,7 @@ fn plain(debug: &str) -> String {
                 _ if before_body => {}
                 "Null" => out.push_str("None"),
                 "unknown_tagged_fields" => out.push_str("unknown_tags"),
+                "generation_id_or_member_epoch" => out.push_str("generation_id"),
                 _ => out.push_str(&plain_word(word.trim_start_matches('_'))),
             }
         } else {
@@ -80,7 +134,7 @@ fn sorted(rest: &mut &str) -> String {
             item = format!("{item}:{}", sorted(rest));
         }
         *rest = rest.strip_prefix(',').unwrap_or(rest);
-        if item != "unknown_tags:{}" && item != NO_TOPIC_ID {
+        if item != "unknown_tags:{}" && !UNSET_FIELDS.contains(&item.as_str()) {
             items.push(item);
         }
     }
@@ -123,34 +177,25 @@ fn plain_word(word: &str) -> String {
     word.to_owned()
 }
 
-/// The oracle is older than Kafka 4.
-fn keys_of_3_9() -> impl Iterator<Item = ApiKey> {
-    let keys = ApiKey::ALL.iter().copied();
-    keys.filter(|key| *key < ApiKey::ConsumerGroupHeartbeat)
+fn versions<M: Message>() -> std::ops::RangeInclusive<i16> {
+    M::VERSIONS.min..=M::VERSIONS.max
 }
 
-/// Version 10 of these two APIs is compared with bytes that Kafka 4 wrote.
-fn last_version_of_3_9(name: &str, max: i16) -> i16 {
-    let has_newer = ["OffsetCommit", "OffsetFetch"].iter().any(|api| name.starts_with(api));
-    if has_newer { 9 } else { max }
+/// The versions of a message that the oracle has too.
+fn shared_versions<M: Message, O: oracle::Message>() -> Vec<i16> {
+    versions::<M>()
+        .filter(|version| (O::VERSIONS.min..=O::VERSIONS.max).contains(version))
+        .collect()
 }
 
-/// Checks one message in all its versions of Kafka 3.9, which the oracle must know, and gives their number.
-fn check<M, O>(seed: u64) -> usize
+fn check<M, O>(seed: u64)
 where
     M: Message + std::fmt::Debug,
     O: oracle::Message + oracle::Encodable + oracle::Decodable + std::fmt::Debug,
 {
-    let max = last_version_of_3_9(M::NAME, M::VERSIONS.max);
-    for version in M::VERSIONS.min..=max {
-        assert!(
-            O::VERSIONS.min <= version && version <= O::VERSIONS.max,
-            "{} v{version} is unknown to the oracle",
-            M::NAME
-        );
+    for version in shared_versions::<M, O>() {
         check_one::<M, O>(version, seed);
     }
-    usize::try_from(max - M::VERSIONS.min + 1).expect("min <= max")
 }
 
 fn check_one<M, O>(version: i16, seed: u64)
@@ -179,76 +224,110 @@ proptest! {
 
     #[test]
     fn every_message_and_version_agrees_with_the_oracle(seed: u64) {
-        let mut messages = 0;
-        let mut versions = 0;
         macro_rules! check {
             ($module:ident :: $name:ident) => {
-                versions += check::<$module::$name, kafka_protocol::messages::$name>(seed);
-                messages += 1;
+                if_known!($module, check::<$module::$name, theirs::$name>(seed), {})
             };
         }
-        for_each_message_of_3_9!(check);
-        let expected: i16 = keys_of_3_9()
-            .map(|key| 2 * (last_version_of_3_9(&format!("{key:?}"), key.versions().max) - key.versions().min + 1))
-            .sum();
-        assert_eq!(messages, 2 * keys_of_3_9().count());
-        assert_eq!(versions, usize::try_from(expected).expect("not negative"));
+        for_each_message!(check);
     }
 
     #[test]
     fn the_consumer_protocol_agrees_with_the_oracle(seed: u64) {
         use crate::kafka::internal::consumer_protocol as ours;
-        use kafka_protocol::messages as theirs;
-        check::<ours::ConsumerProtocolSubscription, theirs::ConsumerProtocolSubscription>(seed);
-        check::<ours::ConsumerProtocolAssignment, theirs::ConsumerProtocolAssignment>(seed);
+        for version in versions::<ours::ConsumerProtocolSubscription>() {
+            check_one::<ours::ConsumerProtocolSubscription, theirs::ConsumerProtocolSubscription>(version, seed);
+        }
+        for version in versions::<ours::ConsumerProtocolAssignment>() {
+            check_one::<ours::ConsumerProtocolAssignment, theirs::ConsumerProtocolAssignment>(version, seed);
+        }
     }
 }
 
-fn same_default<M, O>()
-where
-    M: Message + std::fmt::Debug,
-    O: Default + std::fmt::Debug,
-{
-    let (a, b) = (format!("{:?}", M::default()), format!("{:?}", O::default()));
-    assert_eq!(plain(&a), plain(&b), "{a}\n{b}");
+/// The rest of each recorded line that begins with these two words.
+fn recorded(name: &str, version: impl std::fmt::Display) -> Vec<&'static str> {
+    let prefix = format!("{name} {version} ");
+    DROPPED_VERSIONS.lines().filter_map(|line| line.strip_prefix(&prefix)).collect()
+}
+
+/// Our version of the header in front of a message.
+fn header_version(name: &str, version: i16) -> i16 {
+    let find_key = |api| *ApiKey::ALL.iter().find(|key| key.name() == api).expect("an API");
+    match name.strip_suffix("Request") {
+        Some(api) => find_key(api).request_header_version(version),
+        None => find_key(name.trim_end_matches("Response")).response_header_version(version),
+    }
+}
+
+fn check_dropped<M: Message + std::fmt::Debug>(shared: &[i16]) {
+    for version in versions::<M>().filter(|version| !shared.contains(version)) {
+        let what = format!("{} v{version}", M::NAME);
+        let lines = recorded(M::NAME, version);
+        assert!(!lines.is_empty(), "{what} is unknown to the oracle, and is not recorded");
+
+        for line in lines {
+            let [header, hex, fields] = Vec::from_iter(line.split(' '))[..] else {
+                panic!("{what}: a header, bytes and fields are needed");
+            };
+            let bytes = golden::bytes(hex);
+            let ours: M = read_whole(&bytes, version);
+            assert_eq!(plain(&format!("{ours:?}")), plain(fields), "{what}");
+            assert_eq!(ours.to_bytes(version), Ok(bytes), "{what}");
+            assert_eq!(header_version(M::NAME, version).to_string(), header, "{what}");
+        }
+    }
+}
+
+#[test]
+fn each_version_that_the_oracle_lacks_agrees_with_kafka_3_9() {
+    macro_rules! check {
+        ($module:ident :: $name:ident) => {
+            let shared = if_known!($module, shared_versions::<$module::$name, theirs::$name>(), []);
+            check_dropped::<$module::$name>(&shared);
+        };
+    }
+    for_each_message!(check);
+}
+
+fn same_default<M: Message + std::fmt::Debug>(theirs: &str) {
+    let ours = format!("{:?}", M::default());
+    assert_eq!(plain(&ours), plain(theirs), "{ours}\n{theirs}");
 }
 
 #[test]
 fn messages_start_with_the_oracle_s_defaults() {
     macro_rules! check {
         ($module:ident :: $name:ident) => {
-            same_default::<$module::$name, kafka_protocol::messages::$name>();
+            let default = if_known!(
+                $module,
+                format!("{:?}", theirs::$name::default()),
+                recorded(stringify!($name), "default").concat()
+            );
+            same_default::<$module::$name>(&default);
         };
     }
-    for_each_message_of_3_9!(check);
+    for_each_message!(check);
 }
 
-fn header_versions<O: oracle::HeaderVersion>(key: ApiKey, ours: impl Fn(ApiKey, i16) -> i16) {
-    for version in key.versions().min..=key.versions().max {
-        assert_eq!(ours(key, version), O::header_version(version), "{key} v{version}");
+fn same_header_versions<M: Message, O: oracle::Message + oracle::HeaderVersion>() {
+    for version in shared_versions::<M, O>() {
+        assert_eq!(
+            header_version(M::NAME, version),
+            O::header_version(version),
+            "{} v{version}",
+            M::NAME
+        );
     }
 }
 
 #[test]
 fn header_versions_agree_with_the_oracle() {
-    let mut keys = keys_of_3_9().flat_map(|key| [key, key]);
-    let mut request = true;
     macro_rules! check {
         ($module:ident :: $name:ident) => {
-            let key = keys.next().expect("two messages a key");
-            header_versions::<kafka_protocol::messages::$name>(
-                key,
-                if request {
-                    ApiKey::request_header_version
-                } else {
-                    ApiKey::response_header_version
-                },
-            );
-            request = !request;
+            if_known!($module, same_header_versions::<$module::$name, theirs::$name>(), {})
         };
     }
-    for_each_message_of_3_9!(check);
-    assert!(request && keys.next().is_none());
+    for_each_message!(check);
 }
 
 #[test]
@@ -267,7 +346,7 @@ fn request_headers_agree_with_the_oracle() {
             let mut e = Encoder::new();
             ours.write(&mut e).expect("plain");
             let bytes = e.finish().into_bytes().expect("no file in a header");
-            let theirs = kafka_protocol::messages::RequestHeader::default()
+            let theirs = theirs::RequestHeader::default()
                 .with_request_api_key(key as i16)
                 .with_request_api_version(version)
                 .with_correlation_id(77)
@@ -275,7 +354,12 @@ fn request_headers_agree_with_the_oracle() {
                     ours.client_id.as_ref().map(|s| oracle::StrBytes::from_string(s.to_string())),
                 );
             let mut expected = BytesMut::new();
-            oracle::Encodable::encode(&theirs, &mut expected, header_version).expect("plain");
+            oracle::Encodable::encode(&theirs, &mut expected, header_version.max(1))
+                .expect("plain");
+            // The oracle lacks version 0, which ends before the client's id.
+            if header_version == 0 {
+                expected.truncate(8);
+            }
             assert_eq!(bytes, expected.freeze(), "{key} v{version}");
             assert_eq!(RequestHeader::read(&mut Decoder::new(&bytes)), Ok(ours));
         }

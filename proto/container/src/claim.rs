@@ -254,6 +254,8 @@ fn list(folder: &OwnedFd) -> Result<Entries> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

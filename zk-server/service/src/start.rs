@@ -177,14 +177,14 @@ fn dynamic_files(config: &Config, file: Option<PathBuf>) -> Option<DynamicFiles>
     }
 
     let files = DynamicFiles::new(file, me);
-    if members.in_config {
-        if let Err(error) = files.backup() {
-            tracing::warn!(
-                target: STARTUP,
-                "zoo.cfg cannot be copied to zoo.cfg.bak: {error}: make its folder writable for this \
-                 server, or no reconfiguration is kept over a restart"
-            );
-        }
+    if members.in_config
+        && let Err(error) = files.backup()
+    {
+        tracing::warn!(
+            target: STARTUP,
+            "zoo.cfg cannot be copied to zoo.cfg.bak: {error}: make its folder writable for this \
+             server, or no reconfiguration is kept over a restart"
+        );
     }
     Some(files)
 }

@@ -163,6 +163,6 @@ async fn find_empty_znodes(
 /// `users/U/clients/C` as its names, each where it is one.
 pub fn split_entity_path(entity: &str) -> Vec<(&str, &str)> {
     let parts: Vec<&str> = entity.split('/').collect();
-    let pairs = parts.as_chunks::<2>().0.iter().map(|pair| (pair[0], pair[1]));
+    let pairs = parts.as_chunks::<2>().0.iter().map(|&[kind, name]| (kind, name));
     pairs.collect()
 }

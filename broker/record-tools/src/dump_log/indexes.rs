@@ -29,7 +29,7 @@ pub(super) struct Indexes {
 
 /// Entries of `N` bytes: a number of `M`, and the offset that belongs to it.
 fn entries<const N: usize>(bytes: &[u8]) -> impl Iterator<Item = &[u8; N]> {
-    bytes.as_chunks::<N>().0.iter().filter_map(|entry| entry.first_chunk())
+    bytes.as_chunks::<N>().0.iter()
 }
 
 fn i32_at(entry: &[u8], at: usize) -> i32 {

@@ -25,7 +25,7 @@ pub fn python(name: &str, packages: &[&str]) -> Result<PathBuf, String> {
     let mut made = Command::new("python3");
     let made = made.args(["-m", "venv"]).arg(&venv).output();
     if !made.is_ok_and(|output| output.status.success()) {
-        return Err("no Python with venv here (apt-get install python3-venv)".into());
+        return Err("no Python with venv here (scripts/test.sh installs one)".into());
     }
     let mut pip = Command::new(&python);
     pip.args(["-m", "pip", "--disable-pip-version-check", "-q", "install"])

@@ -63,10 +63,9 @@ impl FalsePeer {
         let on_message = move |message| {
             if let (FromServer::Notification { from, notification }, Some(net)) =
                 (message, replies.upgrade())
+                && let Some(reply) = answer(&notification)
             {
-                if let Some(reply) = answer(&notification) {
-                    net.notify(from, &reply);
-                }
+                net.notify(from, &reply);
             }
         };
         runtime.block_on(net.start(on_message)).unwrap();

@@ -158,10 +158,10 @@ fn damaged_tokens_and_key_sets_give_no_login_and_no_panic() {
         if let Ok(damaged) = Jwt::read(&unsigned) {
             let _ = rules().check(&damaged, 100_000);
         }
-        if let Ok(module) = parse_value("test", &damage(module)) {
-            if let Ok(Some(login)) = UnsecuredLogin::new(&module) {
-                let _ = UnsecuredValidator::default().check(&login.issue_token(1), 1);
-            }
+        if let Ok(module) = parse_value("test", &damage(module))
+            && let Ok(Some(login)) = UnsecuredLogin::new(&module)
+        {
+            let _ = UnsecuredValidator::default().check(&login.issue_token(1), 1);
         }
     }
 }

@@ -76,7 +76,7 @@ pub fn decode(file: &[u8]) -> Cow<'_, str> {
     if encoding == Encoding::Bytes {
         return String::from_utf8_lossy(text);
     }
-    let units = text.as_chunks::<2>().0.iter().map(|pair| encoding.unit([pair[0], pair[1]]));
+    let units = text.as_chunks::<2>().0.iter().map(|pair| encoding.unit(*pair));
     let text = char::decode_utf16(units).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER));
     Cow::Owned(text.collect())
 }

@@ -232,7 +232,7 @@ fn check_is_distributed(set: &mut Settings, quorum: &QuorumConfig) -> Result<boo
             quorum.servers[0].place,
             if voters == 1 { "" } else { "s" }
         )));
-    } else if voters % 2 == 0 {
+    } else if voters.is_multiple_of(2) {
         set.warn(ProblemKind::Voters.in_file(format!(
             "{}: the list has {voters} servers with a vote. Non-optimal configuration, consider an odd number \
              of servers.",

@@ -513,9 +513,9 @@ fn an_address_that_is_not_checked_has_the_whole_cnx_timeout() {
 fn a_purge_comes_again_after_each_interval() {
     let config = with("autopurge.purgeInterval=2\n").unwrap();
     let interval = start::purge_interval(&config);
-    assert_eq!(interval, Duration::from_secs(2 * 3600));
+    assert_eq!(interval, Duration::from_hours(2));
     let config = with("autopurge.purgeInterval=30m\n").unwrap();
-    assert_eq!(start::purge_interval(&config), Duration::from_secs(30 * 60));
+    assert_eq!(start::purge_interval(&config), Duration::from_mins(30));
     with("autopurge.purgeInterval=30x\n").unwrap_err();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     runtime.unwrap().block_on(async {

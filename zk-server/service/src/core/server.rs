@@ -228,12 +228,10 @@ impl Server {
         let passed = now.mono_us != self.now.mono_us || matches!(input, Input::Tick);
         self.now = now;
 
-        if passed {
-            if let Some(gap) = self.tracker.advance_clock(now.mono_us) {
-                self.stats.stalls += 1;
-                self.stats.stalled_us += gap;
-                self.push_event(Event::Stalled { ms: gap / 1000 });
-            }
+        if passed && let Some(gap) = self.tracker.advance_clock(now.mono_us) {
+            self.stats.stalls += 1;
+            self.stats.stalled_us += gap;
+            self.push_event(Event::Stalled { ms: gap / 1000 });
         }
 
         self.read_bytes = 0;
@@ -319,10 +317,10 @@ impl Server {
 
     /// A client's request for this path has succeeded.
     pub(crate) fn count_path<'a>(&mut self, op: OpCode, path: impl FnOnce() -> Option<&'a str>) {
-        if let Some(paths) = &mut self.top_paths {
-            if let Some(path) = path() {
-                paths.count(op, path, self.now.mono_us);
-            }
+        if let Some(paths) = &mut self.top_paths
+            && let Some(path) = path()
+        {
+            paths.count(op, path, self.now.mono_us);
         }
     }
 
@@ -438,13 +436,15 @@ impl Server {
     pub(crate) fn resume_if_idle(&mut self, slot: u32, out: &mut Vec<Output>) {
         let busy = self.is_busy();
         let now = self.now.mono_us;
-        if let Some(conn) = self.conns.get_mut(slot) {
-            if conn.paused && conn.phase == Phase::Open && (!busy || conn.outstanding() == 0) {
-                conn.paused = false;
-                // what it has sent meanwhile is still to be read
-                conn.heard_us = now;
-                out.push(Output::Resume { conn: conn.id });
-            }
+        if let Some(conn) = self.conns.get_mut(slot)
+            && conn.paused
+            && conn.phase == Phase::Open
+            && (!busy || conn.outstanding() == 0)
+        {
+            conn.paused = false;
+            // what it has sent meanwhile is still to be read
+            conn.heard_us = now;
+            out.push(Output::Resume { conn: conn.id });
         }
     }
 

@@ -188,10 +188,10 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
     let store = own.read().map_err(TlsError::KeyStore)?;
     let mut trusted = Vec::from_iter(store.keys.into_iter().flat_map(|entry| entry.chain));
     // A kept certificate is no longer in the key store, so only its authority can vouch for it.
-    if !KEPT_CERTIFICATES.read(&config.data_dir).is_empty() {
-        if let Some(Ok(authorities)) = tls.settings.trust_store.as_ref().map(StoreSettings::read) {
-            trusted.extend(authorities.trusted);
-        }
+    if !KEPT_CERTIFICATES.read(&config.data_dir).is_empty()
+        && let Some(Ok(authorities)) = tls.settings.trust_store.as_ref().map(StoreSettings::read)
+    {
+        trusted.extend(authorities.trusted);
     }
 
     let mut pem = String::new();

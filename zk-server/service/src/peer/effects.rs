@@ -335,10 +335,10 @@ impl Peer {
         for output in outputs.drain(..) {
             match output {
                 Output::Append { zxid, record } => {
-                    if let Some(view) = proposed.take() {
-                        if !mutants::is_active(Mutant::ConfigAfterLog) {
-                            self.on_config_proposed(view, out);
-                        }
+                    if let Some(view) = proposed.take()
+                        && !mutants::is_active(Mutant::ConfigAfterLog)
+                    {
+                        self.on_config_proposed(view, out);
                     }
                     let copy = record.clone();
                     self.send_disk_order(DiskOrder::Append { zxid, record }, out);

@@ -139,10 +139,11 @@ impl Peer {
     }
 
     pub(super) fn tick_election(&mut self, out: &mut Vec<PeerOutput>) {
-        if let Role::Looking(looking) = &self.role {
-            if !looking.begun && looking.begin_us <= self.now.mono_us {
-                self.begin_election(out);
-            }
+        if let Role::Looking(looking) = &self.role
+            && !looking.begun
+            && looking.begin_us <= self.now.mono_us
+        {
+            self.begin_election(out);
         }
 
         let mut from_election = Vec::new();

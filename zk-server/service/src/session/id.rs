@@ -62,8 +62,8 @@ impl JavaRandom {
 pub fn password(session: SessionId) -> [u8; 16] {
     let mut random = JavaRandom::new(session.0 ^ SUPER_SECRET);
     let mut password = [0; 16];
-    for chunk in password.chunks_exact_mut(4) {
-        chunk.copy_from_slice(&random.next_i32().to_le_bytes());
+    for chunk in password.as_chunks_mut::<4>().0 {
+        *chunk = random.next_i32().to_le_bytes();
     }
     password
 }

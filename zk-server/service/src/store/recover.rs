@@ -252,10 +252,10 @@ impl Recovery<'_> {
         let mut broken: Vec<(Named, String)> = Vec::new();
         for file in self.snapshots.list()?.into_iter().rev() {
             // One that this user may not read is not damaged.
-            if let Err(error) = snapshot::looks_whole(self.disk, &file.path) {
-                if error.kind() == io::ErrorKind::PermissionDenied {
-                    return Err(StoreError::io("read", &file.path)(error));
-                }
+            if let Err(error) = snapshot::looks_whole(self.disk, &file.path)
+                && error.kind() == io::ErrorKind::PermissionDenied
+            {
+                return Err(StoreError::io("read", &file.path)(error));
             }
 
             replay.restart();

@@ -365,10 +365,10 @@ impl TxnLog {
 
     /// Gives back what was reserved past the last record of a complete file.
     fn trim_preallocation(&mut self, mut log: OpenLog) -> Result<(), StoreError> {
-        if log.size > log.position {
-            if let Err(e) = log.file.set_len(log.position) {
-                return Err(self.poison("shorten", &log.path, e));
-            }
+        if log.size > log.position
+            && let Err(e) = log.file.set_len(log.position)
+        {
+            return Err(self.poison("shorten", &log.path, e));
         }
         Ok(())
     }

@@ -63,10 +63,8 @@ pub(crate) async fn run_watchdog(queue: Arc<LogQueue>, folder: &Path) {
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
         let hangs = queue.waiting.since().is_some_and(|since| since.elapsed() >= WARN_AFTER);
-        if hangs {
-            if let Some(jobs) = queue.jobs() {
-                jobs.cancel_log_reads();
-            }
+        if hangs && let Some(jobs) = queue.jobs() {
+            jobs.cancel_log_reads();
         }
         if let Some(jobs) = queue.jobs() {
             // A disk on a network may keep it waiting. A panic there is logged by the runtime.

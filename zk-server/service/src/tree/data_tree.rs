@@ -405,13 +405,13 @@ impl DataTree {
     }
 
     fn update_quota_on_create(&mut self, path: &str, data: Option<&[u8]>) {
-        if path.starts_with(quota::ROOT) {
-            if let Some(subtree) = path::parent(path).strip_prefix(quota::ROOT) {
-                match path::name(path) {
-                    quota::LIMITS_NODE => self.quotas.insert(subtree),
-                    quota::STATS => self.recount_quota(subtree),
-                    _ => {}
-                }
+        if path.starts_with(quota::ROOT)
+            && let Some(subtree) = path::parent(path).strip_prefix(quota::ROOT)
+        {
+            match path::name(path) {
+                quota::LIMITS_NODE => self.quotas.insert(subtree),
+                quota::STATS => self.recount_quota(subtree),
+                _ => {}
             }
         }
 
@@ -421,10 +421,10 @@ impl DataTree {
     }
 
     fn update_quota_on_delete(&mut self, path: &str, bytes: i64) {
-        if path::name(path) == quota::LIMITS_NODE {
-            if let Some(subtree) = path::parent(path).strip_prefix(quota::ROOT) {
-                self.quotas.remove(subtree);
-            }
+        if path::name(path) == quota::LIMITS_NODE
+            && let Some(subtree) = path::parent(path).strip_prefix(quota::ROOT)
+        {
+            self.quotas.remove(subtree);
         }
         if let Some(prefix) = self.quotas.deepest_prefix(path) {
             self.add_to_quota(prefix, -1, -bytes);

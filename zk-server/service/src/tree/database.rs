@@ -198,10 +198,11 @@ impl Database {
 
         if self.expected.is_some() {
             self.compare_with_snapshot(header.zxid);
-        } else if let (Some(logged), Some(actual)) = (digest, self.tree.digest()) {
-            if logged.version == digest::VERSION && logged.tree_digest != actual {
-                self.mismatches += 1;
-            }
+        } else if let (Some(logged), Some(actual)) = (digest, self.tree.digest())
+            && logged.version == digest::VERSION
+            && logged.tree_digest != actual
+        {
+            self.mismatches += 1;
         }
         Ok((header, applied))
     }

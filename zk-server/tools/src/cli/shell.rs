@@ -299,10 +299,10 @@ impl Shell {
         // A command in the arguments has no line: the user's shell has read its quotes.
         let line = self.history.last();
         let checked = line.map_or(Ok(()), |line| refuse_joined_path(words, line));
-        if checked.is_ok() {
-            if let Some(warning) = stray_in_path(words) {
-                err!("{warning}");
-            }
+        if checked.is_ok()
+            && let Some(warning) = stray_in_path(words)
+        {
+            err!("{warning}");
         }
 
         match checked.and_then(|()| self.dispatch_command(words)) {

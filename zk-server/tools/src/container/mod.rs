@@ -67,11 +67,11 @@ fn prepare(mut start: Start, host: &dyn Host) -> Result<()> {
     }
 
     driver::write_files(&start.plan, CONFIG_DIR)?;
-    if let Some(folder) = start.plan.data_folders.first() {
-        if mapping::stored_id(host, folder).is_none() {
-            let id = format!("{}\n", start.id);
-            driver::write_file(&format!("{folder}/myid"), id.as_bytes())?;
-        }
+    if let Some(folder) = start.plan.data_folders.first()
+        && mapping::stored_id(host, folder).is_none()
+    {
+        let id = format!("{}\n", start.id);
+        driver::write_file(&format!("{folder}/myid"), id.as_bytes())?;
     }
 
     for note in &start.plan.notes {

@@ -35,10 +35,10 @@ struct Instance<'a> {
 
 /// Runs `ACTION HOME CONFIG PID_FILE OUTPUT [JAVA OPTION]...`, or an action of Kafka's scripts.
 pub fn run(arguments: &[String], flags: JvmFlags) -> ExitCode {
-    if let [action, file, ..] = arguments {
-        if action == AWAIT_ADDRESSES {
-            return ExitCode::from(u8::from(!start::await_addresses(Path::new(file), flags)));
-        }
+    if let [action, file, ..] = arguments
+        && action == AWAIT_ADDRESSES
+    {
+        return ExitCode::from(u8::from(!start::await_addresses(Path::new(file), flags)));
     }
 
     let run_kafkas = || proto_status::control::run(Service::ZooKeeper, arguments);

@@ -18,10 +18,10 @@ pub(super) fn run(instance: &Instance<'_>) -> ExitCode {
     let ClientPort { host, number, is_secure } = &port;
     out!("Client port found: {number}. Client address: {host}. Client SSL: {is_secure}.");
 
-    if let Some(server) = instance.find_server() {
-        if let Some(unit) = unit_of_main_process(server.pid) {
-            err!("Process {} is a service of systemd: systemctl status {unit}", server.pid);
-        }
+    if let Some(server) = instance.find_server()
+        && let Some(unit) = unit_of_main_process(server.pid)
+    {
+        err!("Process {} is a service of systemd: systemctl status {unit}", server.pid);
     }
 
     let mut answer = port.ask(instance).unwrap_or_default();
@@ -40,10 +40,8 @@ pub(super) fn run(instance: &Instance<'_>) -> ExitCode {
     let answer = answer.trim_end();
     if !answer.is_empty() {
         err!("But it answers: {answer}; see the newest lines in {}", instance.log_dir().display());
-    } else if *is_secure {
-        if let Some(reason) = find_kept_certificate(instance) {
-            err!("But it runs: this command connects with the key store, and {reason}");
-        }
+    } else if *is_secure && let Some(reason) = find_kept_certificate(instance) {
+        err!("But it runs: this command connects with the key store, and {reason}");
     }
     ExitCode::FAILURE
 }

@@ -87,11 +87,11 @@ fn stop_unrecorded(instance: &Instance<'_>, has_ended_start: bool) -> ExitCode {
     }
 
     let other = server.map(|server| server.pid);
-    if let Some(pid) = other {
-        if let Some(unit) = unit_of_main_process(pid) {
-            let reason = format!("process {pid} is a service of systemd: systemctl stop {unit}");
-            return fail(FAILED, &reason);
-        }
+    if let Some(pid) = other
+        && let Some(unit) = unit_of_main_process(pid)
+    {
+        let reason = format!("process {pid} is a service of systemd: systemctl stop {unit}");
+        return fail(FAILED, &reason);
     }
 
     let file = instance.pid_file.display();

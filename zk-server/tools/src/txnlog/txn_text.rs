@@ -63,7 +63,7 @@ pub fn medium_date(millis: i64) -> String {
 
 fn to_12_hour(hour: u8) -> (u8, &'static str) {
     let half = if hour < 12 { "AM" } else { "PM" };
-    (if hour % 12 == 0 { 12 } else { hour % 12 }, half)
+    (if hour.is_multiple_of(12) { 12 } else { hour % 12 }, half)
 }
 
 /// Java's `Request.op2String`.

@@ -153,8 +153,8 @@ fn find_last_batch_by_index(segment: &Path, base: i64) -> io::Result<Option<Batc
 /// Returns the offset and the position of the last entry in the index of a segment.
 fn read_last_indexed(segment: &Path, base: i64) -> io::Result<Option<(i64, u64)>> {
     let index = file::read_if_exists(&segment.with_extension("index"))?.unwrap_or_default();
-    let mut entries = index.as_chunks::<8>().0.iter().filter_map(|entry| entry.try_into().ok());
-    let last = entries.rfind(|entry: &[u8; 8]| *entry != [0; 8]).map(u64::from_be_bytes);
+    let mut entries = index.as_chunks::<8>().0.iter().copied();
+    let last = entries.rfind(|entry| *entry != [0; 8]).map(u64::from_be_bytes);
     Ok(last.map(|entry| (base.saturating_add((entry >> 32) as i64), entry & 0xffff_ffff)))
 }
 

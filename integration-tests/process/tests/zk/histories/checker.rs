@@ -20,7 +20,7 @@ impl Checker {
         defer_to_extended_run("it needs Go");
 
         if Command::new("go").arg("version").output().is_err() {
-            skipped("no go here (apt-get install golang-go)");
+            skipped("no go here (scripts/test.sh extended installs it)");
             return None;
         }
         Some(BUILT.get_or_init(|| {

@@ -21,7 +21,7 @@ impl Random {
     fn bytes(&mut self) -> [u8; 24] {
         let mut bytes = [0; 24];
         for part in bytes.as_chunks_mut::<8>().0 {
-            part.copy_from_slice(&self.next().to_be_bytes());
+            *part = self.next().to_be_bytes();
         }
         bytes
     }

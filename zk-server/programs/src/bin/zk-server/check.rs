@@ -74,11 +74,11 @@ impl Check {
 
         let refusal =
             logs_alone::predict_refusal(&RealDisk, &config.data_log_dir, &config.data_dir);
-        if let Some(error) = refusal {
-            if !config.files.trust_empty_snapshot {
-                self.report.errors.push(ProblemKind::Setting.on_machine(error.to_string()));
-                return Err(UNEXPECTED);
-            }
+        if let Some(error) = refusal
+            && !config.files.trust_empty_snapshot
+        {
+            self.report.errors.push(ProblemKind::Setting.on_machine(error.to_string()));
+            return Err(UNEXPECTED);
         }
 
         self.lines.extend(open_ports::describe(&config));

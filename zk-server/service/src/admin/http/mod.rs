@@ -134,11 +134,11 @@ async fn answer(mut request: Request, admin: &AdminState, endpoint: &Endpoint) -
         return error_response(status, command.name, error);
     }
 
-    if !matches!(command.run, Run::Get(_)) {
-        if let Err(access::Refused { status, why }) = access::check(&request, admin, endpoint) {
-            tracing::warn!("{} of {} is refused: {why}", command.name, request.peer);
-            return error_response(status, command.name, why);
-        }
+    if !matches!(command.run, Run::Get(_))
+        && let Err(access::Refused { status, why }) = access::check(&request, admin, endpoint)
+    {
+        tracing::warn!("{} of {} is refused: {why}", command.name, request.peer);
+        return error_response(status, command.name, why);
     }
 
     match command.run {

@@ -54,11 +54,11 @@ impl Server {
         }
 
         // A leader's proposal does not name the client's connection, so a learner looks up the request that it forwarded.
-        if self.is_learner() {
-            if let Some(forwarded) = self.forwards.pop_answered(&header) {
-                op = forwarded.op;
-                requester = forwarded.requester;
-            }
+        if self.is_learner()
+            && let Some(forwarded) = self.forwards.pop_answered(&header)
+        {
+            op = forwarded.op;
+            requester = forwarded.requester;
         }
 
         if !ephemerals.is_empty() {

@@ -116,10 +116,11 @@ impl Server {
         if must_wait {
             // A session of the ensemble closes in its place among the writes; a local one must not become
             // one of the ensemble while its end waits.
-            if header.op == OpCode::CloseSession.code() && self.tracker.is_local(session) {
-                if let Some(conn) = self.conns.get_mut(slot) {
-                    conn.ending = true;
-                }
+            if header.op == OpCode::CloseSession.code()
+                && self.tracker.is_local(session)
+                && let Some(conn) = self.conns.get_mut(slot)
+            {
+                conn.ending = true;
             }
             self.enqueue(slot, frames.slice(range), at_us);
             return self.submit_queued_writes(slot, out);
@@ -242,11 +243,11 @@ impl Server {
 
     /// From here on everything of the connection waits its turn, writes too.
     pub(crate) fn throttle_connection(&mut self, slot: u32) {
-        if let Some(conn) = self.conns.get_mut(slot) {
-            if !conn.throttled {
-                conn.throttled = true;
-                self.throttled.push_back(conn.id);
-            }
+        if let Some(conn) = self.conns.get_mut(slot)
+            && !conn.throttled
+        {
+            conn.throttled = true;
+            self.throttled.push_back(conn.id);
         }
     }
 
@@ -281,10 +282,10 @@ impl Server {
         let Some(slot) = self.slot_of(id) else {
             return;
         };
-        if let Some(conn) = self.conns.get_mut(slot) {
-            if std::mem::take(&mut conn.has_backpressure) {
-                self.stuck -= conn.queue.len();
-            }
+        if let Some(conn) = self.conns.get_mut(slot)
+            && std::mem::take(&mut conn.has_backpressure)
+        {
+            self.stuck -= conn.queue.len();
         }
         self.drain_and_resume(slot, out);
     }

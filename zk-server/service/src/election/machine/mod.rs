@@ -462,12 +462,12 @@ impl Election {
             self.vote = ballot.vote;
         }
 
-        if let Some(looking) = &mut self.looking {
-            if ahead || better {
-                looking.decide_at = None;
-                // Others need the time to vote for it, too.
-                looking.yield_at = looking.yield_at.max(now.mono_us + self.passed_over.insist_us());
-            }
+        if let Some(looking) = &mut self.looking
+            && (ahead || better)
+        {
+            looking.decide_at = None;
+            // Others need the time to vote for it, too.
+            looking.yield_at = looking.yield_at.max(now.mono_us + self.passed_over.insist_us());
         }
 
         if ahead || better {
@@ -659,10 +659,11 @@ impl Election {
 
     fn reply_to_non_voter(&mut self, from: ServerId, now: Now, out: &mut Vec<Effect>) {
         let answer = Notification { round: self.round, ..self.own_notification() };
-        if let Some((at, last)) = self.non_voters.get(&from) {
-            if *last == answer && now.mono_us < at + NON_VOTER_PAUSE_US {
-                return;
-            }
+        if let Some((at, last)) = self.non_voters.get(&from)
+            && *last == answer
+            && now.mono_us < at + NON_VOTER_PAUSE_US
+        {
+            return;
         }
         if self.non_voters.len() >= MAX_NON_VOTERS {
             self.non_voters.clear();

@@ -49,12 +49,12 @@ pub(super) async fn run(
     };
 
     set_socket_options(stream.socket(), &net.settings);
-    if let Some(voter) = &net.settings.voter {
-        if let Err(reason) = voter.open_election(server, &mut stream, connect_timeout).await {
-            return net.update_and_forward(|links, now, out| {
-                links.on_dial_failed(server, DialFailure::Other, &reason, now, out);
-            });
-        }
+    if let Some(voter) = &net.settings.voter
+        && let Err(reason) = voter.open_election(server, &mut stream, connect_timeout).await
+    {
+        return net.update_and_forward(|links, now, out| {
+            links.on_dial_failed(server, DialFailure::Other, &reason, now, out);
+        });
     }
 
     let mut hello = Vec::new();

@@ -212,12 +212,12 @@ impl Link {
             return Todo::Close(None);
         }
 
-        if let Some(Item::Snapshot(_)) = out.items.front() {
-            if let Some(Item::Snapshot(image)) = out.items.pop_front() {
-                // until the task calls `flush_more`
-                out.blocked = true;
-                return Todo::Snapshot(image);
-            }
+        if let Some(Item::Snapshot(_)) = out.items.front()
+            && let Some(Item::Snapshot(image)) = out.items.pop_front()
+        {
+            // until the task calls `flush_more`
+            out.blocked = true;
+            return Todo::Snapshot(image);
         }
         Todo::Wait { write: out.blocked && self.write.get().is_some() }
     }

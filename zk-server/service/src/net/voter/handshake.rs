@@ -192,10 +192,10 @@ impl Voter {
     /// Compares two greetings. The connection for votes may be older than a voter's data, so a refusal ends that one too.
     fn check(&self, own: &Greeting, other: &Greeting) -> Result<(), Mismatch> {
         let checked = own.check(other);
-        if checked == Err(Mismatch::OtherQuorum) {
-            if let Some(core) = self.core() {
-                core.disconnect_election(ServerId(other.node));
-            }
+        if checked == Err(Mismatch::OtherQuorum)
+            && let Some(core) = self.core()
+        {
+            core.disconnect_election(ServerId(other.node));
         }
         checked
     }

@@ -46,10 +46,10 @@ impl Identity {
             restored.push(path);
         }
 
-        if let Some(voter) = &parts.voter {
-            if voter.restore_membership()? {
-                restored.push(parts.config.data_dir.join(membership::NAME));
-            }
+        if let Some(voter) = &parts.voter
+            && voter.restore_membership()?
+        {
+            restored.push(parts.config.data_dir.join(membership::NAME));
         }
         Ok(restored)
     }

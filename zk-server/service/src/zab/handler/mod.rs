@@ -165,10 +165,10 @@ impl Handlers {
     /// within `initLimit`.
     pub(super) fn on_snapshot_sent(&mut self, link: LinkId, now: Now) {
         let deadline = self.init_deadline_us(now);
-        if let Some(learner) = self.all.get_mut(&link) {
-            if learner.stage == Stage::Syncing {
-                learner.deadline_us = Some(deadline);
-            }
+        if let Some(learner) = self.all.get_mut(&link)
+            && learner.stage == Stage::Syncing
+        {
+            learner.deadline_us = Some(deadline);
         }
     }
 

@@ -149,10 +149,10 @@ impl Leader {
     }
 
     fn on_ack(&mut self, server: ServerId, zxid: Zxid, now: Now, out: &mut Vec<Effect>) {
-        if is_measured(zxid, self.settings.ack_frequency) {
-            if let Some(made_ms) = self.outstanding.made_ms(zxid) {
-                note_ack(&mut self.ack_ms, server, made_ms, now);
-            }
+        if is_measured(zxid, self.settings.ack_frequency)
+            && let Some(made_ms) = self.outstanding.made_ms(zxid)
+        {
+            note_ack(&mut self.ack_ms, server, made_ms, now);
         }
         // The ACK of UPTODATE and the ACKs of committed proposals do not count.
         if !zxid.begins_epoch() && self.outstanding.acknowledge(server, zxid) {

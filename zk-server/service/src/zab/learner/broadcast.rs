@@ -157,10 +157,10 @@ impl Learner {
         out: &mut Vec<Effect>,
     ) {
         if self.phase == Phase::Serving {
-            if op == OpCode::Sync.code() {
-                if let Some(observers) = &mut self.observers {
-                    observers.record_own_sync();
-                }
+            if op == OpCode::Sync.code()
+                && let Some(observers) = &mut self.observers
+            {
+                observers.record_own_sync();
             }
             let request = Request { session: session.0, cxid: xid, op, body };
             let data = self.requests.build_record(|out| request.write(out));

@@ -53,10 +53,10 @@ impl Learner {
 
         self.all_keep_leases = all_keep_leases;
         self.has_foreign_voter = !all_keep_leases && !renewal::are_all_vouching(&answer);
-        if self.renewals.is_empty() {
-            if let Some(observers) = &mut self.observers {
-                observers.on_caught_up();
-            }
+        if self.renewals.is_empty()
+            && let Some(observers) = &mut self.observers
+        {
+            observers.on_caught_up();
         }
 
         out.push(Effect::Renewed { age_us: renewal::age_us(&answer).unwrap_or(0) });

@@ -76,10 +76,10 @@ fn idle(world: &World, id: i64) -> bool {
 fn join(world: &mut World, id: i64) {
     let leader = world.nodes.iter();
     let leader = leader.filter(|n| matches!(n.role, Role::Leading(_)));
-    if let Some(leader) = leader.map(|n| n.id).max() {
-        if idle(world, id) {
-            world.follow(id, leader);
-        }
+    if let Some(leader) = leader.map(|n| n.id).max()
+        && idle(world, id)
+    {
+        world.follow(id, leader);
     }
 }
 

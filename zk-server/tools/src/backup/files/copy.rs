@@ -120,10 +120,10 @@ fn find_start(
 ) -> Result<Zxid, BackupError> {
     let had_newest = backup.snapshots()?.last().map(|file| file.zxid);
     let tail = find_boundary(backup, &|_| true)?.last;
-    if let Some(tail) = tail {
-        if let Some(after) = find_resume_zxid(source, snapshots, backup, manifest, tail, notes)? {
-            return Ok(after);
-        }
+    if let Some(tail) = tail
+        && let Some(after) = find_resume_zxid(source, snapshots, backup, manifest, tail, notes)?
+    {
+        return Ok(after);
     }
 
     let end = had_newest.max(tail.map(|tail| Zxid(tail.zxid)));

@@ -14,7 +14,7 @@ ROOT = HERE.parent.parent
 TARGET = (ROOT / os.environ.get("CARGO_TARGET_DIR", "target")).resolve()
 WORK = TARGET / "endurance"
 PEERS = HERE.parent / "peers"
-PYTHON_PACKAGES = ["confluent_kafka==2.16.2", "kazoo==2.11.0"]
+PYTHON_PACKAGES = ["confluent_kafka==2.17.0", "kazoo==2.11.0"]
 # The needed commands, with their packages in Debian.
 COMMANDS = {"cc": "gcc", "ip": "iproute2", "javac": "default-jdk-headless", "mvn": "maven", "nsenter": "util-linux"}
 BRIEF_JVM = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]

@@ -8,7 +8,7 @@ use super::maven::{cache, lock};
 use crate::proc::{defer_to_extended_run, run};
 
 /// The version of librdkafka's binding for all tests, as pip names it.
-pub const CONFLUENT_KAFKA: &str = "confluent_kafka==2.16.2";
+pub const CONFLUENT_KAFKA: &str = "confluent_kafka==2.17.0";
 
 /// A Python that has `packages` (`kazoo==2.11.0`), kept under `name`, or the reason why it is unavailable.
 #[track_caller]

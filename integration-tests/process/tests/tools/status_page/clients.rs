@@ -77,7 +77,7 @@ fn clients_of_all_brokers_are_listed_with_their_verdicts() {
         for (field, new, old) in [
             ("address", json!("127.0.0.1"), json!("127.0.0.1")),
             ("user", json!("User:alice"), json!("User:ANONYMOUS")),
-            ("software", json!("confluent-kafka-python 2.16.2-rdkafka-2.16.0"), Value::Null),
+            ("software", json!("confluent-kafka-python 2.17.0-rdkafka-2.17.0"), Value::Null),
             ("kafka_4", json!("yes"), json!("no")),
             ("removed_in_4", json!([]), json!(["Fetch v1", "Produce v1", "old message format"])),
             ("writes", json!(["orders"]), json!(["legacy"])),

@@ -501,10 +501,10 @@ impl Connection {
             return Poll::Ready(Ok(()));
         }
 
-        if self.wants_read() {
-            if let Poll::Ready(ready) = self.stream.poll_read_ready(cx) {
-                return Poll::Ready(ready.map_err(CloseReason::from));
-            }
+        if self.wants_read()
+            && let Poll::Ready(ready) = self.stream.poll_read_ready(cx)
+        {
+            return Poll::Ready(ready.map_err(CloseReason::from));
         }
 
         if self.outbox.poll_loaded(cx).is_ready() {

@@ -28,7 +28,7 @@ const USAGE: &str = "USAGE: kafka-e2e-latency.sh broker_list topic num_messages 
                      properties_file";
 
 /// As long may a record take.
-const RECORD_TIMEOUT: Duration = Duration::from_secs(60);
+const RECORD_TIMEOUT: Duration = Duration::from_mins(1);
 
 const REQUIRED_ARGUMENTS: [(&str, &str); 5] = [
     ("broker_list", "Brokers to connect to: host:port, separated by commas"),

@@ -279,10 +279,10 @@ pub fn own_hosts(config: &KafkaConfig) -> Vec<OwnHosts> {
 
     // Without a configured name, only the name service knows the one that clients have to get.
     let unnamed = config.advertised_listeners.iter().find(|point| point.host.is_empty());
-    if let Some(point) = unnamed {
-        if names::canonical_host_name().is_err() {
-            hosts.push(OwnHosts { hosts: vec![names::host_name()], ..of_listener(point) });
-        }
+    if let Some(point) = unnamed
+        && names::canonical_host_name().is_err()
+    {
+        hosts.push(OwnHosts { hosts: vec![names::host_name()], ..of_listener(point) });
     }
     hosts
 }

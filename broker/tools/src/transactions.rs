@@ -295,7 +295,7 @@ async fn terminate(cluster: &Cluster, options: &Options) -> Result<(), Failure> 
         cluster.clone(),
         TransactionOptions {
             transactional_id: id.into(),
-            transaction_timeout: Duration::from_secs(60),
+            transaction_timeout: Duration::from_mins(1),
         },
     );
 

@@ -28,7 +28,7 @@ const CONTROLLER: &str = "controller killed, 10000 partitions";
 /// Of a thousand partitions each.
 const TOPICS: i32 = 10;
 /// Time limit for the surviving brokers after a kill.
-const FAILOVER_TIMEOUT: Duration = Duration::from_secs(120);
+const FAILOVER_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Starts three `zk-server` and the brokers on them.
 fn start<'a>(plan: &'a Plan, program: Program, dir: &Path) -> Result<(Cluster<'a>, Ensemble)> {

@@ -160,7 +160,7 @@ fn election(program: Program, ensemble: &mut Ensemble) -> Result<f64> {
         if written.is_ok_and(|(err, _)| err == 0) {
             break begun.elapsed().as_secs_f64() * 1e3;
         }
-        if begun.elapsed() > Duration::from_secs(120) {
+        if begun.elapsed() > Duration::from_mins(2) {
             bail!("no write for two minutes after the leader was killed");
         }
         std::thread::sleep(Duration::from_millis(1));
@@ -221,7 +221,7 @@ fn come_back(ensemble: &mut Ensemble, id: usize, kind: Kind) -> Result<(f64, f64
     let begun = Instant::now();
     ensemble.start(id, kind);
     while ensemble.mode(id).is_none() {
-        if begun.elapsed() > Duration::from_secs(300) {
+        if begun.elapsed() > Duration::from_mins(5) {
             bail!("member {id} does not come back");
         }
         std::thread::sleep(Duration::from_millis(5));

@@ -125,7 +125,7 @@ pub(crate) fn sleep_until(time: Instant) {
 
 /// Polls until `is_done`, for up to two minutes. The error names `what`.
 pub(crate) fn wait_for(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
-    const TIMEOUT: Duration = Duration::from_secs(120);
+    const TIMEOUT: Duration = Duration::from_mins(2);
     let begun = Instant::now();
     while !is_done()? {
         ensure!(begun.elapsed() < TIMEOUT, "waited {TIMEOUT:?} for {what}");

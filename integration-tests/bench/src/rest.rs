@@ -10,7 +10,7 @@ use crate::measure::cpu_time;
 
 /// The interval in which idle followers fetch.
 const WINDOW: Duration = Duration::from_millis(500);
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 /// Servers that take no more than this are at rest in any case.
 const QUIET_CORES: f64 = 0.04;
 /// Servers that take more than this still work, or are too large for the machine.

@@ -18,7 +18,7 @@ use crate::program::Each;
 use crate::report::{FIRST_ANSWER, RESIDENT, Report};
 
 /// Maximum duration of a start or a stop.
-const START_TIMEOUT: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A running server under measurement.
 #[derive(Debug)]

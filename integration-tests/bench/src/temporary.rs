@@ -29,7 +29,7 @@ pub(crate) const GROUP_TIME: &str = "ms until a group has read a record";
 pub(crate) const MEMORY: &str = "resident MB of all processes";
 
 const TOPIC: &str = "lessons";
-const TIMEOUT: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_mins(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The times count from before the format.

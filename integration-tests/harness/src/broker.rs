@@ -150,7 +150,7 @@ pub struct RawKafka {
 
 impl RawKafka {
     pub fn connect(addr: SocketAddr) -> std::io::Result<Self> {
-        Self::on(TcpStream::connect(addr)?, addr, Duration::from_secs(60))
+        Self::on(TcpStream::connect(addr)?, addr, Duration::from_mins(1))
     }
 
     /// One from another address of this machine: ACLs tell such clients apart, though none of them has a name.
@@ -163,7 +163,7 @@ impl RawKafka {
         let source = SocketAddrV4::new(source, 0);
         bind(socket.as_raw_fd(), &SockaddrIn::from(source))?;
         connect(socket.as_raw_fd(), &SockaddrIn::from(to))?;
-        Self::on(TcpStream::from(socket), addr, Duration::from_secs(60))
+        Self::on(TcpStream::from(socket), addr, Duration::from_mins(1))
     }
 
     /// One that waits no longer than that, to be connected and for each answer.

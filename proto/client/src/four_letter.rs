@@ -147,7 +147,7 @@ mod tests {
 
     use super::*;
 
-    const TEST_LIMITS: Limits = Limits { step: Duration::from_secs(60), answer_bytes: 6 };
+    const TEST_LIMITS: Limits = Limits { step: Duration::from_mins(1), answer_bytes: 6 };
 
     async fn listen() -> (TcpListener, u16) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -235,7 +235,7 @@ mod tests {
     async fn stalled_broker_does_not_block_the_sender() {
         let (_silent, broker) = listening().await;
         let (events, _received) = mpsc::channel(1);
-        let minute = Duration::from_secs(60);
+        let minute = Duration::from_mins(1);
         let timeouts = Timeouts::of(minute);
         let channel =
             Channel::open(&broker, "PLAINTEXT", timeouts, Security::default(), events).unwrap();

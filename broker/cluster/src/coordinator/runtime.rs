@@ -310,7 +310,7 @@ mod tests {
     async fn stopped_clock_neither_advances_nor_goes_back() {
         let groups = groups(Box::new(Never));
         while groups.now().mono_ms == 0 {}
-        groups.stop_clock_for(Duration::from_secs(3600));
+        groups.stop_clock_for(Duration::from_hours(1));
         let stopped_at = groups.now().mono_ms;
         while now_since(groups.started).mono_ms < stopped_at + 2 {}
         assert!(stopped_at > 0);

@@ -27,7 +27,7 @@ use super::runtime::{Coordinator, CoordinatorLog, Done, LedPartition};
 use crate::replication::replica_manager::LeadershipListener;
 
 /// A load waits this long for a repair that needs an absent replica or free space.
-const MAX_REPAIR_WAIT: Duration = Duration::from_secs(60);
+const MAX_REPAIR_WAIT: Duration = Duration::from_mins(1);
 const REPAIR_POLL: Duration = Duration::from_millis(50);
 
 /// Reads a coordinator's partitions when this broker begins to lead them.

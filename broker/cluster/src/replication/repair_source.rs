@@ -41,7 +41,7 @@ const MAX_TRIES: u32 = 4;
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// A long repair waits this long for the broker from which it has been fetching. That covers a restart.
-const MAX_INTERRUPTION: Duration = Duration::from_secs(60);
+const MAX_INTERRUPTION: Duration = Duration::from_mins(1);
 
 /// A quota of the other broker withholds the records for this time.
 #[derive(Debug, Clone, Copy)]

@@ -70,7 +70,7 @@ impl Link {
 
     /// Plays a leader that lists no version above `max_version`.
     async fn accept_with(listener: &TcpListener, max_version: i16) -> Self {
-        let accepted = timeout(Duration::from_secs(60), listener.accept()).await;
+        let accepted = timeout(Duration::from_mins(1), listener.accept()).await;
         let (stream, _) = accepted.expect("a fetcher").unwrap();
         let mut link = Self { stream, correlation_id: 0, version: 0 };
         assert_eq!(link.next().await.0, ApiKey::ApiVersions);
@@ -87,7 +87,7 @@ impl Link {
     }
 
     async fn next(&mut self) -> (ApiKey, Bytes) {
-        let size = timeout(Duration::from_secs(60), self.stream.read_u32()).await;
+        let size = timeout(Duration::from_mins(1), self.stream.read_u32()).await;
         let mut body = vec![0; size.expect("a request").unwrap() as usize];
         self.stream.read_exact(&mut body).await.unwrap();
         let body = Bytes::from(body);

@@ -78,7 +78,7 @@ fn build_plan(options: &Options) -> Result<Plan, Failure> {
         session_timeout: set
             .flag_or_key_duration("zookeeper.session.timeout.ms", None)?
             .unwrap_or(Duration::from_secs(6)),
-        commit_interval: commits.then(|| interval.unwrap_or(Duration::from_secs(60))),
+        commit_interval: commits.then(|| interval.unwrap_or(Duration::from_mins(1))),
         fetch: FetchOptions {
             max_wait_ms: set.parse_value("fetch.wait.max.ms")?.unwrap_or(100),
             min_bytes: set.parse_value("fetch.min.bytes")?.unwrap_or(base.min_bytes),

@@ -28,7 +28,7 @@ const KAFKA_SERVER: &str = "A Kafka server answers there: name a broker with --b
     controllers with Apache's tool.";
 
 /// Java's `default.api.timeout.ms`.
-const API_TIMEOUT: Duration = Duration::from_secs(60);
+const API_TIMEOUT: Duration = Duration::from_mins(1);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 

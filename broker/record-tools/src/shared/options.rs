@@ -144,7 +144,7 @@ impl AdminClient {
 
 /// The cluster of a tool that has no timeout of its own (Java: `default.api.timeout.ms`), with its brokers known.
 pub async fn connect(servers: Option<&str>, config: Option<&str>) -> Result<Cluster, Failure> {
-    let client = AdminClient::new(servers, config, Duration::from_secs(60))?;
+    let client = AdminClient::new(servers, config, Duration::from_mins(1))?;
     client.connect().await
 }
 

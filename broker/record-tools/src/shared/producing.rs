@@ -131,7 +131,7 @@ pub(crate) fn transaction_options(
     let timeout = set.flag_or_key_duration("transaction.timeout.ms", None)?;
     Ok(TransactionOptions {
         transactional_id: transactional_id.into(),
-        transaction_timeout: timeout.unwrap_or(Duration::from_secs(60)),
+        transaction_timeout: timeout.unwrap_or(Duration::from_mins(1)),
     })
 }
 

@@ -298,7 +298,7 @@ mod tests {
             let file = Properties::parse("f", text.as_bytes()).unwrap();
             balance_interval(&KafkaConfig::new(Settings::new(file, &[]).unwrap()).unwrap())
         };
-        assert_eq!(every(""), Some(Duration::from_secs(300)));
+        assert_eq!(every(""), Some(Duration::from_mins(5)));
         assert_eq!(every("auto.leader.rebalance.enable=false"), None);
     }
 }

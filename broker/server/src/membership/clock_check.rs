@@ -10,7 +10,7 @@ use proto::kafka::extensions::znodes::CLOCK_PROBE_PREFIX;
 use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
 use proto_runtime::process::clock::now_ms;
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(300);
+const CHECK_INTERVAL: Duration = Duration::from_mins(5);
 
 /// Compares the clocks, and starts the task that repeats it. To be called before any log gets a role.
 pub(crate) async fn start(broker: &Arc<Broker>, client: &ZkClient) {

@@ -52,10 +52,10 @@ impl Default for LagReader {
 impl LagReader {
     pub(super) async fn read(&self, broker: &Arc<Broker>) -> Arc<Vec<GroupLag>> {
         let mut last = self.last.lock().await;
-        if let Some((at_ms, lags)) = &*last {
-            if broker.uptime_ms().saturating_sub(*at_ms) < SHARED_MS {
-                return lags.clone();
-            }
+        if let Some((at_ms, lags)) = &*last
+            && broker.uptime_ms().saturating_sub(*at_ms) < SHARED_MS
+        {
+            return lags.clone();
         }
         let lags = Arc::new(self.measure(broker).await);
         *last = Some((broker.uptime_ms(), lags.clone()));

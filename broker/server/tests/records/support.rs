@@ -39,7 +39,7 @@ pub(crate) fn minutes_ago(minutes: i64) -> i64 {
 }
 
 /// Time limit of every wait in these tests; they pass at once.
-pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Pauses in a loop that polls or retries.
 pub(crate) async fn pause_before_retry() {

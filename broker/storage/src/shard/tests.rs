@@ -237,7 +237,7 @@ fn a_fetch_waits_for_data_in_one_shard_or_in_two() {
         for p in 0..4 {
             lead(&manager, p).await;
         }
-        let wait = Some(ReadWait { min_bytes: 1, max_wait: Duration::from_secs(60) });
+        let wait = Some(ReadWait { min_bytes: 1, max_wait: Duration::from_mins(1) });
         for partitions in [vec![0], vec![0, 1, 2, 3]] {
             let start =
                 manager.shards().run_on(tp(0), |h| Ok(h.log.log_end())).await.unwrap().unwrap();
@@ -258,7 +258,7 @@ fn a_fetch_waits_for_data_in_one_shard_or_in_two() {
             assert!(got.iter().all(|r| r.as_ref().unwrap().file.is_none()));
         }
         // A leader that steps down sends its waiters away at once.
-        let wait = Some(ReadWait { min_bytes: 1, max_wait: Duration::from_secs(60) });
+        let wait = Some(ReadWait { min_bytes: 1, max_wait: Duration::from_mins(1) });
         let mut waits = std::pin::pin!(manager.shards().read(vec![read(1, 0)], wait));
         park(&manager, waits.as_mut()).await;
         let steps_down = manager.shards().run_on(tp(1), |h| {
@@ -548,7 +548,7 @@ fn files_of_deleted_segments_go_in_the_background() {
     assert!(!there(0, ".log") && !there(1, ".log") && there(2, ".log"));
     let begun = std::time::Instant::now();
     while there(1, ".log.deleted") || there(1, ".index.deleted") {
-        assert!(begun.elapsed() < Duration::from_secs(60));
+        assert!(begun.elapsed() < Duration::from_mins(1));
         std::thread::sleep(Duration::from_millis(5));
     }
     assert!(there(0, ".log.deleted") && there(0, ".timeindex.deleted"));

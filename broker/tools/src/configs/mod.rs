@@ -33,7 +33,7 @@ const ABOUT: &str = "This tool helps to manipulate and describe entity config fo
 
 const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
 
-const API_TIMEOUT: Duration = Duration::from_secs(60);
+const API_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Keys to set and keys to delete.
 #[derive(Debug, Default)]

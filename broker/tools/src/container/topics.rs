@@ -9,7 +9,7 @@ use proto_container::{Refusal, Result, Variables, driver, refuse};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Longest wait for the brokers that a topic needs, as in wurstmeister's image.
-const BROKERS_TIMEOUT: Duration = Duration::from_secs(600);
+const BROKERS_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// `NAME:PARTITIONS:REPLICAS[:CLEANUP_POLICY]`
 struct Topic<'a> {

@@ -27,7 +27,7 @@ const TOOL: Tool = Tool {
     bad_value: on_standard_error,
 };
 
-const API_TIMEOUT: Duration = Duration::from_secs(60);
+const API_TIMEOUT: Duration = Duration::from_mins(1);
 
 options! {
     Options {

@@ -31,7 +31,7 @@ const TOOL: Tool = Tool {
 };
 
 /// Java's `default.api.timeout.ms`.
-const API_TIMEOUT: Duration = Duration::from_secs(60);
+const API_TIMEOUT: Duration = Duration::from_mins(1);
 const DELETION_TIMEOUT_MS: i32 = 30_000;
 
 options! {

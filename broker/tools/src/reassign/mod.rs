@@ -35,7 +35,7 @@ const TOOL: Tool = Tool {
 };
 
 /// Java's `default.api.timeout.ms`.
-const API_TIMEOUT: Duration = Duration::from_secs(60);
+const API_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Throttles of a broker and of a topic: leaders', followers'.
 const RATES: [&str; 2] =

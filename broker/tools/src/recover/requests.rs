@@ -18,7 +18,7 @@ use super::plan::Plan;
 const MAX_ORDERS_PER_REQUEST: usize = 50;
 
 /// Time for the brokers to learn of the new leaders.
-const LEADER_WAIT: Duration = Duration::from_secs(60);
+const LEADER_WAIT: Duration = Duration::from_mins(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) async fn fetch_facts(cluster: &Cluster) -> Result<Facts, Failure> {

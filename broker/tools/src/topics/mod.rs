@@ -26,7 +26,7 @@ const TOOL: Tool = Tool {
 };
 
 /// Java's `default.api.timeout.ms`.
-const API_TIMEOUT: Duration = Duration::from_secs(60);
+const API_TIMEOUT: Duration = Duration::from_mins(1);
 
 pub async fn run(args: Vec<String>) -> i32 {
     let options: Options = match parse(&TOOL, args) {

@@ -24,7 +24,7 @@ const GROUP: &str = "consumers";
 const TOPIC: &str = "thousand";
 const MEMBERS: usize = 100;
 const PARTITIONS: usize = 1000;
-const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+const JOIN_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub(super) struct Consumers {

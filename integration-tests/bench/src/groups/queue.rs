@@ -38,7 +38,7 @@ const ROUND_RECORDS: u64 = 256_000;
 /// `max.poll.records`
 const FETCHED_RECORDS: i32 = 500;
 const ACCEPT: i8 = 1;
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
+const DRAIN_TIMEOUT: Duration = Duration::from_mins(2);
 
 #[derive(Debug)]
 pub(super) struct Queue {

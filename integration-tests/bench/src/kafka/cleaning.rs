@@ -41,7 +41,7 @@ const BATCHES_PER_SEND: usize = 256;
 /// A cleaner that had nothing to do looks again so soon.
 pub(super) const LINES: &str = "log.cleaner.backoff.ms=100";
 
-const LOAD_TIMEOUT: Duration = Duration::from_secs(60);
+const LOAD_TIMEOUT: Duration = Duration::from_mins(1);
 
 pub(super) fn run(plan: &Plan, brokers: &Each<Single>, report: &mut Report) -> Result<()> {
     let mut sides = brokers.try_map(|program, single| {

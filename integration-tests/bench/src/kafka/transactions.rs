@@ -33,7 +33,7 @@ const TOPIC: &str = "transactions";
 const ID: &str = "bench";
 
 /// For the first answer of a coordinator whose topic has yet to be made.
-const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_mins(1);
 
 pub(super) fn run(plan: &Plan, brokers: &Each<Single>, report: &mut Report) -> Result<()> {
     let mut sides = brokers.try_map(|_, Single { broker, .. }| {

@@ -16,7 +16,7 @@ pub(super) const ZNODES: usize = 1_000_000;
 
 /// Time limit of the steps that prepare a job.
 pub(super) const SETUP_TIMEOUT: Duration = Duration::from_mins(15);
-pub(super) const JOB_TIMEOUT: Duration = Duration::from_secs(600);
+pub(super) const JOB_TIMEOUT: Duration = Duration::from_mins(10);
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Job {

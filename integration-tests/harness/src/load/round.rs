@@ -113,7 +113,7 @@ pub fn pipelined(
 }
 
 /// Time after which a server that has not answered a paced request fails the load.
-const MAX_DELAY: Duration = Duration::from_secs(60);
+const MAX_DELAY: Duration = Duration::from_mins(1);
 
 /// A server whose median answer is later than this has fallen behind the rate.
 const MAX_MEDIAN_DELAY: Duration = Duration::from_millis(50);

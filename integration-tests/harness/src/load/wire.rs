@@ -9,7 +9,7 @@ use anyhow::{Result, bail};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 
 /// Time for which a server may neither read nor answer.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub enum Wire {

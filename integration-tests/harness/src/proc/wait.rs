@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 /// Time limit of every wait in a test. Generous: machines are slow and shared.
-pub const TEST_TIMEOUT: Duration = Duration::from_secs(120);
+pub const TEST_TIMEOUT: Duration = Duration::from_mins(2);
 /// Between two looks. To look is work for the server that is waited for, so it is done less often after a while: a wait is
 /// at most a twentieth longer for that.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(5);

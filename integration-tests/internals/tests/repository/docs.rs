@@ -269,10 +269,10 @@ fn pages_and_sections_that_the_code_names_exist() {
                 continue;
             };
             let quoted = text[..at].strip_suffix("\\\" in ").and_then(|rest| rest.rsplit_once('"'));
-            if let Some((_, heading)) = quoted {
-                if !page.contains(&format!("# {heading}\n")) {
-                    complaints.push(format!("{source}: {path} has no section {heading}"));
-                }
+            if let Some((_, heading)) = quoted
+                && !page.contains(&format!("# {heading}\n"))
+            {
+                complaints.push(format!("{source}: {path} has no section {heading}"));
             }
         }
     }

@@ -17,7 +17,7 @@ use proto::kafka::messages::create_topics::CreateTopicsRequest;
 use proto::records::{BatchBuilder, BatchOptions};
 
 /// A session outlasts each wait of a test.
-const SESSION: Duration = Duration::from_secs(600);
+const SESSION: Duration = Duration::from_mins(10);
 
 fn start(dir: &Path, ids: &[i32]) -> (ZkServer, Vec<(BrokerConfig, Process)>) {
     let max_session = format!("maxSessionTimeout={}", SESSION.as_millis());

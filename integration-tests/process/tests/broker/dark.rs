@@ -22,7 +22,7 @@ use proto::kafka::messages::offset_fetch::OffsetFetchRequest;
 use proto::records::{BatchBuilder, BatchOptions};
 
 /// A session outlasts each wait of a test, so only the end of a lease can replace a broker.
-const SESSION: Duration = Duration::from_secs(600);
+const SESSION: Duration = Duration::from_mins(10);
 
 const NAMES: [&str; 3] = ["pi-node13", "pi-node14", "pi-node15"];
 

@@ -225,7 +225,7 @@ fn programs_older_than_their_sources_are_built_before_they_are_installed() {
     };
     // The script continues with the programs that exist, and prints this next, because these two are not all.
     let next = "install.sh: zk-cli is not in ";
-    let hour = Duration::from_secs(3600);
+    let hour = Duration::from_hours(1);
     changed(now - hour);
     let finished = machine.run("install.sh", &[]);
     assert!(finished.stderr.starts_with(next), "{finished:?}");

@@ -21,7 +21,7 @@ use proto::kafka::{ApiKey, ErrorCode};
 use proto_client::zk_client::{ClientConfig, ZkClient};
 use tempfile::TempDir;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The next request with this key waits until the test drops the sender that it gets.
 type Gate = Arc<Mutex<Option<(ApiKey, mpsc::Sender<mpsc::Sender<()>>)>>>;

@@ -17,7 +17,7 @@ use proto_client::zk_client::{
 };
 
 const OPEN: &[OwnedAcl] = &[OwnedAcl::OPEN];
-const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+const TEST_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Java's server of that version, or ours.
 fn start(config: &ZkConfig, java: Java, version: &str) -> ZkServer {
@@ -67,7 +67,7 @@ async fn basics(zk: &ZkClient) {
     assert_eq!(zk.get_ephemerals("/").await.unwrap().len(), 1);
     zk.sync("/a").await.unwrap();
     assert_eq!(code(zk.delete("/a", -1).await), Some(ErrorCode::NotEmpty));
-    let ttl = Duration::from_secs(600);
+    let ttl = Duration::from_mins(10);
     let mode = CreateMode::PersistentWithTtl;
     zk.create_with_ttl("/ttl", None, OPEN, mode, ttl).await.unwrap();
     zk.create("/container", None, OPEN, CreateMode::Container).await.unwrap();

@@ -209,7 +209,7 @@ fn garbage_on_the_election_port_closes_only_its_connection() {
     let (ports, view) = three();
     // A silent connection would stay for an hour.
     let long_timeout =
-        ElectionNetSettings { hello_timeout: Duration::from_secs(3600), ..settings(1) };
+        ElectionNetSettings { hello_timeout: Duration::from_hours(1), ..settings(1) };
     let one = Voter::start_with(long_timeout, Settings::default(), &view, 7);
     let at = ports[0].addr();
     let mut own_id = (-65536i64).to_be_bytes().to_vec();

@@ -1,8 +1,9 @@
 //! Copies of a disk before each of its changes. One run of some work thus gives all the states in which a stop can leave it.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use harness::rng::Rng;
+use proto_runtime::sync::Mutex;
 
 use super::{SimDisk, World};
 

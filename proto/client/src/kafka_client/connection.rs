@@ -68,7 +68,7 @@ impl Default for Options {
         Self {
             client_id: Str::EMPTY,
             connect_timeout: Duration::from_secs(10),
-            request_timeout: Duration::from_secs(60),
+            request_timeout: Duration::from_mins(1),
             silence: None,
             reporter: WaitReporter::default(),
             max_frame: 200 << 20,

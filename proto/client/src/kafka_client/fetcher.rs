@@ -47,7 +47,7 @@ impl Default for FetchOptions {
             max_partition_bytes: 1 << 20,
             read_committed: false,
             check_crcs: true,
-            metadata_max_age: Duration::from_secs(300),
+            metadata_max_age: Duration::from_mins(5),
         }
     }
 }

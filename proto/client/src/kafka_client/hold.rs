@@ -73,7 +73,7 @@ mod tests {
     #[tokio::test]
     async fn a_wait_that_a_broker_orders_is_no_missing_answer() {
         let long = ThrottleDelay::default();
-        long.extend(Duration::from_secs(60));
+        long.extend(Duration::from_mins(1));
         assert!(long.extend(MAX_HOLD).is_zero());
 
         let hold = ThrottleDelay::default();

@@ -24,7 +24,7 @@ pub enum DeliveryError {
 /// Time after which a wait is explained.
 pub const REPORT_AFTER: Duration = Duration::from_secs(2);
 /// Interval at which a continuing problem is reported again.
-const AGAIN: Duration = Duration::from_secs(60);
+const AGAIN: Duration = Duration::from_mins(1);
 
 /// Recent reports, with their times.
 #[derive(Debug, Default)]

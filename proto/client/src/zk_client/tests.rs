@@ -77,7 +77,7 @@ async fn calls_reconnects_and_closes() {
     assert_eq!(client.session_timeout(), Duration::from_secs(4));
     let lost = client.sync("/").await.unwrap_err();
     assert_eq!(lost.to_string(), "KeeperErrorCode = ConnectionLoss for /");
-    client.wait_connected(Duration::from_secs(60)).await.unwrap();
+    client.wait_connected(Duration::from_mins(1)).await.unwrap();
     assert_eq!(client.get_data("/a", false).await.unwrap().0.unwrap(), "4");
     client.close().await;
     assert_eq!(client.state(), States::Closed);

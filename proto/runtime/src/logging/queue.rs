@@ -125,7 +125,7 @@ mod tests {
         }
         assert!(queue.lock().bytes < MAX_QUEUED_BYTES + 1000);
         drop(release);
-        queue.flush(Duration::from_secs(60));
+        queue.flush(Duration::from_mins(1));
         let (batches, dropped): (Vec<_>, Vec<_>) = reports.try_iter().unzip();
         let written = batches.concat();
         let dropped = dropped.iter().sum::<u64>();

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::sync::Mutex;
 
-const PAUSE: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_mins(1);
 /// Lines a minute, whatever clients do.
 const MAX_LINES: usize = 100;
 

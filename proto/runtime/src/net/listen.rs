@@ -26,7 +26,7 @@ pub const IPV4_PROPERTY: &str = "java.net.preferIPv4Stack";
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
 /// Time for which a start waits for its addresses. A name that is late looks like a typing mistake.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 /// Time after which a lookup counts as late. It continues, and a later try gets its answer.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -381,7 +381,7 @@ mod tests {
                 let _ = tokio::time::timeout(RETRY_INTERVAL, listener.accept()).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(120), moved).await.unwrap();
+        tokio::time::timeout(Duration::from_mins(2), moved).await.unwrap();
     }
 
     #[tokio::test]

@@ -260,7 +260,7 @@ mod tests {
         answers.send(Some("10.0.0.2")).unwrap();
         let moved =
             async { while resolver.look_up("zk1", 1).await.unwrap() != at("10.0.0.2:1") {} };
-        timeout(Duration::from_secs(60), moved).await.unwrap();
+        timeout(Duration::from_mins(1), moved).await.unwrap();
     }
 
     #[tokio::test]

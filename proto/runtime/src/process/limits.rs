@@ -33,7 +33,7 @@ pub fn raise_open_files() -> nix::Result<OpenFiles> {
 
 /// The least that is kept: a server without clients has about thirty open.
 const KEPT_AT_LEAST: u64 = 64;
-const WARN_AGAIN_AFTER: Duration = Duration::from_secs(60);
+const WARN_AGAIN_AFTER: Duration = Duration::from_mins(1);
 
 /// Use of descriptors, by purpose. The system gives the lowest number that is free: all below that of
 /// a new connection are in use.

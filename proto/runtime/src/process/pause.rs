@@ -46,7 +46,7 @@ mod tests {
             tokio::task::yield_now().await;
             take_simulated().into_iter().map(|(time, _)| time).collect::<Vec<_>>()
         };
-        let hour = Duration::from_secs(3600);
+        let hour = Duration::from_hours(1);
         let ((), begun) = tokio::join!(pause(hour), pauses);
         assert_eq!(begun, [hour]);
         set_simulated(false);

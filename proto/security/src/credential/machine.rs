@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Time between two requests that the refusals of peers cause.
-pub(crate) const PEER_REFUSAL_INTERVAL: Duration = Duration::from_secs(60);
+pub(crate) const PEER_REFUSAL_INTERVAL: Duration = Duration::from_mins(1);
 /// Time between the arrival of a credential and the next request, whatever its lifetime is.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Age below which a credential is not replaced for the sake of its policy's `reserve`.
@@ -55,7 +55,7 @@ impl Policy {
         first_backoff: Duration::from_secs(1),
         max_backoff: Duration::from_secs(5),
         refusal_pause: Duration::from_mins(30),
-        start_pauses: &[Duration::from_secs(60), Duration::from_mins(5)],
+        start_pauses: &[Duration::from_mins(1), Duration::from_mins(5)],
         reserve: Duration::from_mins(32),
         awaited_outage: Duration::ZERO,
     };

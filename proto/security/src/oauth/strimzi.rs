@@ -123,7 +123,7 @@ impl Options<'_> {
         let url = self.required(name, Problem::NeedsUrl)?;
         let timeout = |name: &str| {
             let time = Some(self.seconds(name, 0)?).filter(|time| !time.is_zero());
-            Ok::<_, InvalidKey>(time.unwrap_or(Duration::from_secs(60)))
+            Ok::<_, InvalidKey>(time.unwrap_or(Duration::from_mins(1)))
         };
         let timeouts =
             [timeout("oauth.connect.timeout.seconds")?, timeout("oauth.read.timeout.seconds")?];
@@ -202,7 +202,7 @@ impl Options<'_> {
         if interval.is_zero() {
             return Err(self.error(REFRESH, Problem::Zero));
         }
-        if max_age < interval + Duration::from_secs(60) {
+        if max_age < interval + Duration::from_mins(1) {
             return Err(self.error(EXPIRY, Problem::ExpiresBefore(REFRESH)));
         }
 

@@ -238,7 +238,7 @@ async fn valid_token_outlasts_a_failing_provider() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), replaced).await.unwrap();
+    tokio::time::timeout(Duration::from_mins(1), replaced).await.unwrap();
 }
 
 /// The heads of the requests that a server has had, in lower case.
@@ -276,7 +276,7 @@ async fn start_server() -> (String, Heads) {
 /// Returns the body or the error of a request with a secret.
 async fn read(url: &str, form: Option<&str>, options: &str, allowed: Option<&str>) -> String {
     let tls = || Err(Problem::Scheme);
-    let mut endpoint = Endpoint::parse(url, [Duration::from_secs(600); 2], tls).unwrap();
+    let mut endpoint = Endpoint::parse(url, [Duration::from_mins(10); 2], tls).unwrap();
     if let Endpoint::Http(server) = &mut endpoint {
         server.java_options = options.to_owned();
         server.allowed_urls = allowed.map(str::to_owned);
@@ -367,7 +367,7 @@ async fn refused_token_is_replaced_and_an_expired_one_names_the_providers_answer
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    let error = tokio::time::timeout(Duration::from_secs(300), expired).await.unwrap();
+    let error = tokio::time::timeout(Duration::from_mins(5), expired).await.unwrap();
     assert!(error.to_string().contains("401 Unauthorized"), "{error}");
     // A tool that has had a token keeps trying.
     assert_eq!(error.kind(), std::io::ErrorKind::Other);

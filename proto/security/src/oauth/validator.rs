@@ -298,7 +298,7 @@ mod tests {
             "M required oauth.check.issuer=false oauth.jwks.endpoint.uri=\"http://localhost/\";";
         let module = proto::java::jaas::parse_value("test", options).unwrap();
         let (_, mut settings) = Options(Some(&module)).validator().unwrap();
-        assert_eq!(settings.max_age, Some(Duration::from_secs(360)));
+        assert_eq!(settings.max_age, Some(Duration::from_mins(6)));
         settings.max_age = Some(Duration::from_secs(1));
         let keys = ProviderKeys::new(settings).unwrap();
         // {"alg":"RS256","kid":"k"} and {}
@@ -310,7 +310,7 @@ mod tests {
             keys.verify(&token).unwrap_err()
         };
         let now = Instant::now();
-        let hour = Duration::from_secs(3600);
+        let hour = Duration::from_hours(1);
         assert_eq!(verify_with_keys_of(now + hour), SignatureError::Wrong);
         let earlier = now - Duration::from_secs(2);
         assert_eq!(verify_with_keys_of(earlier), SignatureError::UnknownKey);

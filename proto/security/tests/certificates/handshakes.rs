@@ -76,7 +76,7 @@ async fn openssl_client(server: &Acceptor, dir: &Path, options: &str) -> String 
     command.stdin(Stdio::null()).stderr(Stdio::null());
     let client = command.stdout(Stdio::piped()).spawn().unwrap();
     let output = tokio::task::spawn_blocking(|| client.wait_with_output().unwrap());
-    let accepted = tokio::time::timeout(Duration::from_secs(60), accept(&listener, server)).await;
+    let accepted = tokio::time::timeout(Duration::from_mins(1), accept(&listener, server)).await;
     assert_eq!(accepted.unwrap().as_deref(), Ok("CN=localhost,O=Example"), "{options}");
     String::from_utf8_lossy(&output.await.unwrap().stdout).into_owned()
 }

@@ -70,7 +70,7 @@ async fn large_trust_store_and_long_chain_pass_the_handshake() {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
             let member = Connector::new("member", client()).unwrap();
-            let connect = member.connect_member("localhost", stream, Duration::from_secs(60));
+            let connect = member.connect_member("localhost", stream, Duration::from_mins(1));
             let (accepted, connected) = tokio::join!(accept(&listener, &server), connect);
             connected.unwrap();
             accepted.unwrap();

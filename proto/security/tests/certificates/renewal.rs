@@ -94,7 +94,7 @@ async fn successor_in_the_same_store_is_shown_when_a_certificate_ends() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(600), replaced).await.unwrap();
+    tokio::time::timeout(Duration::from_mins(10), replaced).await.unwrap();
     shake_hands(&server, settings(&[&current()], &root)).await.unwrap();
 }
 

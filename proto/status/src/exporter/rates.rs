@@ -51,7 +51,7 @@ mod tests {
     #[test]
     fn rates_decay_alike_with_any_interval_of_scrapes() {
         for step in [1, 15, 60] {
-            let minute = Duration::from_secs(60);
+            let minute = Duration::from_mins(1);
             let mut rates = Rates::new(6000, minute, minute);
             (60..=120).step_by(step).for_each(|at| rates.advance(6000, Duration::from_secs(at)));
             assert_eq!(rates.mean, 50.0);

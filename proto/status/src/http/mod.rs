@@ -386,7 +386,7 @@ mod tests {
 
     #[tokio::test]
     async fn slow_sender_yields_its_slot() {
-        let (address, server) = serving(Duration::from_secs(3600), swallow).await;
+        let (address, server) = serving(Duration::from_hours(1), swallow).await;
         let mut slow = Vec::new();
         for _ in 0..5 {
             slow.push(connected(address, DROPS).await);
@@ -416,7 +416,7 @@ mod tests {
     #[tokio::test]
     async fn silent_connections_make_room_for_one_that_asks() {
         let handler = |_| async { Response::new(200, "text/plain", "here") };
-        let (address, server) = serving(Duration::from_secs(3600), handler).await;
+        let (address, server) = serving(Duration::from_hours(1), handler).await;
         let mut silent = Vec::new();
         for begun in ["", "GET / HT", "POST / HTTP/1.1\r\nContent-Length: 3\r\n\r\n"].repeat(10) {
             silent.push(connected(address, begun.as_bytes()).await);

@@ -105,7 +105,7 @@ mod tests {
         let search = tokio::spawn(async {
             let (sender, receiver) = std::sync::mpsc::channel();
             tokio::spawn(async move { sender.send(()) });
-            super::search_processes(|| receiver.recv_timeout(Duration::from_secs(60)))
+            super::search_processes(|| receiver.recv_timeout(Duration::from_mins(1)))
         });
         assert_eq!(search.await.unwrap(), Ok(()));
     }

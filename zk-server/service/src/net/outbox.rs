@@ -369,7 +369,7 @@ mod tests {
             let seen = conn.pending_io();
             assert!(!seen.read && !seen.write);
             conn.flush();
-            let limit = Duration::from_secs(60);
+            let limit = Duration::from_mins(1);
             let woken = tokio::time::timeout(limit, conn.wake.notified()).await;
             assert!(woken.is_ok(), "{:?}", conn.pending_io());
             while conn.pending_io().write {

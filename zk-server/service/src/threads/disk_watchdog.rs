@@ -11,7 +11,7 @@ use super::log::LogQueue;
 
 /// Duration of a write before the first warning, and interval of further warnings.
 const WARN_AFTER: Duration = Duration::from_secs(5);
-const WARN_AGAIN_AFTER: Duration = Duration::from_secs(60);
+const WARN_AGAIN_AFTER: Duration = Duration::from_mins(1);
 
 /// Since when the log thread has been waiting for the disk.
 #[derive(Debug, Default)]

@@ -225,7 +225,7 @@ impl LogQueue {
         loop {
             self.push(Order::Expire { hours });
             self.wake();
-            tokio::time::sleep(Duration::from_secs(3600)).await;
+            tokio::time::sleep(Duration::from_hours(1)).await;
             hours = 1;
         }
     }

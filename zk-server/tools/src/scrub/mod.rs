@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Time in which a running server takes a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time without progress after which the tool gives up. The snapshot of a repair shows no progress.
-const STALL_TIMEOUT: Duration = Duration::from_secs(300);
+const STALL_TIMEOUT: Duration = Duration::from_mins(5);
 
 #[derive(Debug, thiserror::Error)]
 enum ScrubError {

@@ -21,7 +21,7 @@ pub use survey::Survey;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Time without any change after which the tool no longer waits for repairs. One repair may copy a whole segment.
-const REPAIR_TIMEOUT: Duration = Duration::from_secs(600);
+const REPAIR_TIMEOUT: Duration = Duration::from_mins(10);
 /// Limit of that wait before a preview. Only the end of a repair shows whether its range is lost.
 const PREVIEW_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -428,11 +428,12 @@ impl Fetch {
         len: usize,
         in_memory: bool,
     ) -> Records {
-        if in_memory && self.copied_bytes + len <= MAX_COPIED_BYTES {
-            if let Some(bytes) = file::read_cached(&file, position, len) {
-                self.copied_bytes += len;
-                return Records::Bytes(bytes);
-            }
+        if in_memory
+            && self.copied_bytes + len <= MAX_COPIED_BYTES
+            && let Some(bytes) = file::read_cached(&file, position, len)
+        {
+            self.copied_bytes += len;
+            return Records::Bytes(bytes);
         }
         Records::Region(Region { file, position, len, in_memory })
     }
@@ -554,15 +555,15 @@ fn add_current_leader(
         LeaderIdAndEpoch { leader_id, leader_epoch, ..LeaderIdAndEpoch::default() };
 
     let known = &mut response.node_endpoints;
-    if let Some((host, port, rack)) = node {
-        if known.iter().all(|n| n.node_id != leader_id) {
-            known.push(NodeEndpoint {
-                node_id: leader_id,
-                host,
-                port,
-                rack,
-                ..NodeEndpoint::default()
-            });
-        }
+    if let Some((host, port, rack)) = node
+        && known.iter().all(|n| n.node_id != leader_id)
+    {
+        known.push(NodeEndpoint {
+            node_id: leader_id,
+            host,
+            port,
+            rack,
+            ..NodeEndpoint::default()
+        });
     }
 }

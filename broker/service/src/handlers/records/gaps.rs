@@ -46,7 +46,7 @@ struct Unacknowledged {
 
 impl Gaps {
     /// Numbers a request. It must reach [`Self::finish`], unless it closes its connection.
-    pub(in crate::handlers) fn begin(&self) -> RequestNumber {
+    pub(super) fn begin(&self) -> RequestNumber {
         let mut state = self.state.lock();
         let request = RequestNumber(state.last.0 + 1);
         state.last = request;
@@ -66,11 +66,7 @@ impl Gaps {
     }
 
     /// Records the results of a request, and replaces the errors of the gaps that are to be hidden.
-    pub(in crate::handlers) fn finish(
-        &self,
-        request: RequestNumber,
-        response: &mut ProduceResponse,
-    ) {
+    pub(super) fn finish(&self, request: RequestNumber, response: &mut ProduceResponse) {
         let mut state = self.state.lock();
         if let Ok(index) = state.open.binary_search(&request) {
             state.open.remove(index);

@@ -566,16 +566,16 @@ fn add_current_leaders(response: &mut ProduceResponse, image: &ClusterImage, lis
                 LeaderIdAndEpoch { leader_id, leader_epoch, ..LeaderIdAndEpoch::default() };
 
             let known = &mut response.node_endpoints;
-            if let Some((host, port, rack)) = node {
-                if known.iter().all(|n| n.node_id != leader_id) {
-                    known.push(NodeEndpoint {
-                        node_id: leader_id,
-                        host,
-                        port,
-                        rack,
-                        ..NodeEndpoint::default()
-                    });
-                }
+            if let Some((host, port, rack)) = node
+                && known.iter().all(|n| n.node_id != leader_id)
+            {
+                known.push(NodeEndpoint {
+                    node_id: leader_id,
+                    host,
+                    port,
+                    rack,
+                    ..NodeEndpoint::default()
+                });
             }
         }
     }

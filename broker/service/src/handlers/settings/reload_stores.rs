@@ -43,10 +43,10 @@ fn reload_listener(broker: &Broker, listener: &str) -> Result<(), String> {
 
     // Both directions get the new trust store, even if the certificate stays.
     let mut reloaded = acceptor.live().reload(settings.clone());
-    if point.name == config.inter_broker_listener {
-        if let Some(connector) = &config.peer_security.tls {
-            reloaded = reloaded.and(connector.live().reload(settings));
-        }
+    if point.name == config.inter_broker_listener
+        && let Some(connector) = &config.peer_security.tls
+    {
+        reloaded = reloaded.and(connector.live().reload(settings));
     }
     reloaded.map_err(|error| error.to_string())
 }

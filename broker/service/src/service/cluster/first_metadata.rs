@@ -36,10 +36,10 @@ pub fn start(cluster: &Arc<ClusterView>) {
 
 async fn wait_for_empty_cluster(cluster: &ClusterView) {
     loop {
-        if let Ok(client) = cluster.zk.client() {
-            if matches!(has_served_topic(&client).await, Ok(false)) {
-                return;
-            }
+        if let Ok(client) = cluster.zk.client()
+            && matches!(has_served_topic(&client).await, Ok(false))
+        {
+            return;
         }
         tokio::time::sleep(REREAD_PAUSE).await;
     }

@@ -186,10 +186,10 @@ pub(crate) async fn execute(recovery: &Recovery, orders: &[Order]) -> Receipt {
         receipt.done += 1;
     }
 
-    if !execution.changed.is_empty() {
-        if let Err(error) = decisions::announce(&execution.client, &execution.changed).await {
-            receipt.error.get_or_insert(error.to_string());
-        }
+    if !execution.changed.is_empty()
+        && let Err(error) = decisions::announce(&execution.client, &execution.changed).await
+    {
+        receipt.error.get_or_insert(error.to_string());
     }
     receipt
 }

@@ -52,10 +52,11 @@ pub(super) async fn apply_before(roles: &Roles, request: &UpdateMetadataRequest)
     let has_new_id = request.topic_states.iter().any(|topic| {
         image.topic(&topic.topic_name).is_some_and(|known| known.id != topic.topic_id)
     });
-    if has_new_id && roles.settings.config().node.is_some() {
-        if let Ok(client) = roles.cluster.zk.client() {
-            apply(&client, roles).await;
-        }
+    if has_new_id
+        && roles.settings.config().node.is_some()
+        && let Ok(client) = roles.cluster.zk.client()
+    {
+        apply(&client, roles).await;
     }
 }
 
@@ -107,11 +108,11 @@ async fn read_note(
     };
     let name = String::from_utf8_lossy(&data).into_owned();
 
-    if let Some((data, _)) = get(client, &paths::topic(&name), false).await? {
-        if TopicAssignment::decode(&data)?.id == Some(id) {
-            let _ = client.delete(&path, -1).await;
-            return Ok(None);
-        }
+    if let Some((data, _)) = get(client, &paths::topic(&name), false).await?
+        && TopicAssignment::decode(&data)?.id == Some(id)
+    {
+        let _ = client.delete(&path, -1).await;
+        return Ok(None);
     }
     Ok(Some(DeletedTopic { name, id }))
 }

@@ -65,10 +65,10 @@ impl LiveSettings {
         set_replication_quotas(self.replicas.shards(), &config);
         self.replicas.shards().set_disk_limit(DiskLimit::from_config(&config));
         let cleaner = CleanerSettings::from_config(&config);
-        if cleaner != CleanerSettings::from_config(&self.config()) {
-            if let Err(e) = self.replicas.shards().configure_cleaner(cleaner) {
-                warn!("threads of log.cleaner.threads cannot be started: {e}");
-            }
+        if cleaner != CleanerSettings::from_config(&self.config())
+            && let Err(e) = self.replicas.shards().configure_cleaner(cleaner)
+        {
+            warn!("threads of log.cleaner.threads cannot be started: {e}");
         }
 
         self.config.store(Arc::new(config));

@@ -32,7 +32,7 @@ use crate::log::checkpoint::{self, Offsets};
 use crate::shard::serve::shards::Shards;
 
 /// Longest time for which the checkpoint is behind the notes.
-const MAX_FILE_AGE: Duration = Duration::from_secs(600);
+const MAX_FILE_AGE: Duration = Duration::from_mins(10);
 /// More logs than this write far more than the checkpoint does, and each note is a command for a shard.
 const MAX_NOTES: usize = 1200;
 

@@ -21,7 +21,7 @@ const ENOUGH_BYTES: usize = 512 * 1024;
 const ENOUGH_APPENDS: usize = 64;
 
 /// The longest wait of an append with acks=1 for its sync. Its producer has given up by then.
-const MAX_SYNC_WAIT: Duration = Duration::from_secs(120);
+const MAX_SYNC_WAIT: Duration = Duration::from_mins(2);
 
 /// Appends that their logs have taken but not written.
 #[derive(Default)]

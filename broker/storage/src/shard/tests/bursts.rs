@@ -5,7 +5,7 @@ use std::task::{Context, Waker};
 
 use super::*;
 
-const FOR_EVER: Duration = Duration::from_secs(3600);
+const FOR_EVER: Duration = Duration::from_hours(1);
 
 /// Returns shards that lead two partitions with a follower.
 async fn lead_two(manager: &LogManager) -> &Shards {

@@ -54,7 +54,7 @@ impl Pair {
 }
 
 pub(super) async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(60);
+    let end = Instant::now() + Duration::from_mins(1);
     while !done().await {
         assert!(Instant::now() < end, "{what} within a minute");
         tokio::time::sleep(Duration::from_millis(5)).await;

@@ -96,7 +96,7 @@ fn directory_that_exceeds_its_budget_gets_resume_points() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(120), is_within_budget).await.unwrap();
+        tokio::time::timeout(Duration::from_mins(2), is_within_budget).await.unwrap();
     });
     manager.close(BrokerEpoch(7));
 }

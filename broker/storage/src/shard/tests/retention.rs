@@ -200,7 +200,7 @@ fn size_limit_waits_while_compaction_is_due_or_has_failed() {
 fn size_limit_applies_after_each_compaction() {
     let dir = tempfile::tempdir().unwrap();
     let cleaner = CleanerSettings {
-        backoff: Duration::from_secs(3600),
+        backoff: Duration::from_hours(1),
         dedupe_buffer: 1 << 16,
         ..Default::default()
     };

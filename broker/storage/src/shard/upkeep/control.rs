@@ -283,7 +283,7 @@ impl Control<'_> {
     fn wait_for_event(&self, inbox: &mpsc::Receiver<Event>) -> Option<Event> {
         let next = self.timers.deadlines().chain(self.removals.next_deadline()).min();
         let wait = next
-            .map_or(Duration::from_secs(60), |due| due.saturating_duration_since(Instant::now()));
+            .map_or(Duration::from_mins(1), |due| due.saturating_duration_since(Instant::now()));
 
         match inbox.recv_timeout(wait) {
             Ok(event) => Some(event),

@@ -46,7 +46,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// Time for the sizes in a line of progress.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time for which failed requests are retried.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_mins(1);
 /// Time in which the metadata shows the end of a reassignment.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(30);
 

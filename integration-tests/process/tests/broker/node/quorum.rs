@@ -80,7 +80,7 @@ fn append(client: &mut Client) -> i64 {
     wait_until("a record to be acknowledged", || {
         let request = produce(TOPIC, -1, kafka_load::batch(10).unwrap());
         let leader = client.leader(TOPIC, 0);
-        let answer = leader.and_then(|id| client.call(id, 8, &request, Duration::from_secs(60)));
+        let answer = leader.and_then(|id| client.call(id, 8, &request, Duration::from_mins(1)));
         let answer = answer.map(|mut all| all.responses.remove(0).partition_responses.remove(0));
         offset =
             answer.ok().filter(|one| one.error_code == ErrorCode::NONE).map(|it| it.base_offset);

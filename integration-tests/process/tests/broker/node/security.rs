@@ -104,7 +104,7 @@ impl Peer {
         let (_, answer) = self.begin(addr, b"srvr").await?;
         answer.starts_with(b"Zookeeper").then_some(())?;
 
-        let mut config = ClientConfig::new(&addr.to_string(), Duration::from_secs(60));
+        let mut config = ClientConfig::new(&addr.to_string(), Duration::from_mins(1));
         config.tls = self.tls.clone();
         config.login = self.login.clone();
         let (client, _events) = ZkClient::connect(config).unwrap();

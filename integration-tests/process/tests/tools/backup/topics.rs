@@ -26,7 +26,7 @@ use serde_json::Value;
 
 use super::{assert_lines, assert_private, assert_refused, copy, text, zk_backup};
 
-pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_mins(1);
 const LINES: [&str; 8] = [
     "zookeeper.session.timeout.ms=6000",
     "auto.create.topics.enable=false",

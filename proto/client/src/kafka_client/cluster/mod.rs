@@ -26,7 +26,7 @@ use super::connection::{CallError, Connection, Options};
 use super::reports::{REPORT_AFTER, WaitReporter};
 
 /// Java's `default.api.timeout.ms`.
-const DEFAULT_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const DEFAULT_RETRY_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Java: `FindCoordinatorRequest.CoordinatorType`.
 const OF_GROUP: i8 = 0;

@@ -394,7 +394,7 @@ mod tests {
         let mut now = Instant::now();
         // Each request has one partition. The last partition has another leader.
         let mut find_progress = |outcome: fn() -> Outcome| -> Vec<usize> {
-            now += Duration::from_secs(60);
+            now += Duration::from_mins(1);
             exchange_with(&mut producer, 1, &[0, 1, 2], outcome, now);
             (0..4).filter(|at| producer.queues[*at].stalled_since() == Some(now)).collect()
         };
@@ -415,7 +415,7 @@ mod tests {
         let slot = producer.links.entry(1).or_default().window.on_request(2000, Instant::now());
         producer.send_requests();
 
-        let later = Instant::now() + Duration::from_secs(60);
+        let later = Instant::now() + Duration::from_mins(1);
         producer.on_answer(&Flight { leader: 1, slot }, vec![(0, Outcome::Done(0))], later);
         assert_eq!(producer.queues[1].stalled_since(), Some(later));
     }

@@ -20,7 +20,7 @@ use crate::plan::list_member_hosts;
 
 /// A folder in memory, so a round does not wear the card, and works when the card has become read-only.
 const RUNTIME: &str = "/run/zookeeper-kafka-notify";
-const DOCTOR_TIMEOUT: Duration = Duration::from_secs(120);
+const DOCTOR_TIMEOUT: Duration = Duration::from_mins(2);
 const STATUSES_OF_BAD_TEXT: [&str; 4] = ["400", "403", "413", "422"];
 const POST_TIMEOUT_S: &str = "20";
 

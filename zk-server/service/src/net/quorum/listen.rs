@@ -97,7 +97,7 @@ const REPORT_AFTER: Duration = Duration::from_millis(100);
 /// taken. Java's gives up at once, and is elected again and again.
 const BIND_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Between two lines about a port that stays taken.
-const LOG_AGAIN_AFTER: Duration = Duration::from_secs(60);
+const LOG_AGAIN_AFTER: Duration = Duration::from_mins(1);
 
 /// Binds the addresses of this server, and tries again until that succeeds.
 async fn bind(net: &Arc<QuorumNet>, port: Port) -> Vec<Listener> {

@@ -43,11 +43,11 @@ const WRONG_EPOCH: &str = "it was missing or had another epoch at the last scrub
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after a start, or after a pass that has failed, in which no pass begins by itself.
-const START_DELAY: Duration = Duration::from_secs(600);
+const START_DELAY: Duration = Duration::from_mins(10);
 /// Time between two writes of the place of a pass.
-const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+const SAVE_INTERVAL: Duration = Duration::from_mins(1);
 /// Time until a repair is tried again after an error of the disk. Each try may write a snapshot.
-const RETRY_INTERVAL: Duration = Duration::from_secs(3600);
+const RETRY_INTERVAL: Duration = Duration::from_hours(1);
 /// Seconds for which a pass waits for the commit of the damaged log's last transactions.
 const COMMIT_WAIT_SECONDS: u32 = 5;
 /// A record of up to this size is never too long, because `jute.maxbuffer` may have been larger when it was written.

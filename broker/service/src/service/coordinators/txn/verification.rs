@@ -63,12 +63,12 @@ async fn ask_coordinator(
         return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
     }
 
-    if coordinator == coordinators.cluster.id {
-        if let Some(transactions) = coordinators.transactions.get() {
-            return transactions.with_machine(|machine, _| {
-                machine.verify_partitions(transactional_id, producer, partitions)
-            });
-        }
+    if coordinator == coordinators.cluster.id
+        && let Some(transactions) = coordinators.transactions.get()
+    {
+        return transactions.with_machine(|machine, _| {
+            machine.verify_partitions(transactional_id, producer, partitions)
+        });
     }
 
     let connection =

@@ -326,10 +326,11 @@ impl IsrSender {
     /// To the controller of this moment.
     async fn controller_connection(&mut self) -> Result<Connection, Unanswered> {
         let id = self.cluster.metadata.load().controller_id.ok_or(Unanswered::NoController)?;
-        if let Some((known, connection)) = &self.controller {
-            if *known == id && connection.is_usable() {
-                return Ok(connection.clone());
-            }
+        if let Some((known, connection)) = &self.controller
+            && *known == id
+            && connection.is_usable()
+        {
+            return Ok(connection.clone());
         }
 
         let timeouts = Timeouts::from_config(&self.settings.config());

@@ -47,8 +47,8 @@ const MAX_LONG_REPAIRS: usize = 2;
 
 /// If a repair has fetched more bytes than this without a result, its partition rests.
 const MAX_CHEAP_ATTEMPT_BYTES: u64 = 1 << 20;
-const FIRST_REST: Duration = Duration::from_secs(60);
-const MAX_REST: Duration = Duration::from_secs(24 * 3600);
+const FIRST_REST: Duration = Duration::from_mins(1);
+const MAX_REST: Duration = Duration::from_hours(24);
 
 /// The end of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

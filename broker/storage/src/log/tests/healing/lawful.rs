@@ -85,7 +85,7 @@ fn index_of_aborts_that_another_broker_has_rebuilt_is_no_damage() {
         replica.restart(|replica| {
             // Brokers differ in an entry's last field, the last stable offset.
             flip_bit(&replica.path(0, ".txnindex"), 33, 0);
-            let later = std::time::SystemTime::now() + std::time::Duration::from_secs(60);
+            let later = std::time::SystemTime::now() + std::time::Duration::from_mins(1);
             for suffix in [".txnindex", ".index"] {
                 let time = if rebuilt.contains(&suffix) { later } else { std::time::UNIX_EPOCH };
                 std::fs::File::open(replica.path(0, suffix)).unwrap().set_modified(time).unwrap();

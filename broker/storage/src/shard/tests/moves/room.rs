@@ -55,7 +55,7 @@ fn move_creates_no_file_in_the_folder_that_it_leaves() {
     let (source, future) = interrupt_move(&pair);
     let dirs = LogDirs::open(&[pair.dir("a"), pair.dir("b")]).unwrap();
     let settings =
-        LogManagerSettings { file_delete_delay: Duration::from_secs(3600), ..Default::default() };
+        LogManagerSettings { file_delete_delay: Duration::from_hours(1), ..Default::default() };
     let manager = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
     let before = crate::log::file::list(&source, false).unwrap();
     run(lead(&manager, 0));

@@ -52,7 +52,7 @@ fn settings() -> LogManagerSettings {
         io_threads: 1,
         initial_task_delay: Duration::MAX,
         high_watermark_checkpoint_interval: Duration::MAX,
-        file_delete_delay: Duration::from_secs(3600),
+        file_delete_delay: Duration::from_hours(1),
         cleaner: CleanerSettings { enabled: false, ..Default::default() },
         set_aside: SetAsideLimits { deleted_topic_ms: 1 << 40, ..Default::default() },
         min_free_bytes: Some(0),

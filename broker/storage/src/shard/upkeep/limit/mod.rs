@@ -41,7 +41,7 @@ use plan::{Action, Budget};
 const PASS_INTERVAL: Duration = Duration::from_secs(5);
 /// Passes while producers write as much as the limit.
 const PASSES_PER_LIMIT: u64 = 64;
-const WARNING_INTERVAL: Duration = Duration::from_secs(600);
+const WARNING_INTERVAL: Duration = Duration::from_mins(10);
 
 impl Shards {
     /// Puts the keys of the limit in force.

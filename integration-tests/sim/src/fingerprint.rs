@@ -15,11 +15,11 @@ impl Fingerprint {
     }
 
     pub fn bytes(&mut self, bytes: &[u8]) {
-        let mut words = bytes.chunks_exact(8);
-        for word in &mut words {
-            self.number(u64::from_le_bytes(word.try_into().unwrap_or_default()));
+        let (words, rest) = bytes.as_chunks();
+        for word in words {
+            self.number(u64::from_le_bytes(*word));
         }
-        for &byte in words.remainder() {
+        for &byte in rest {
             self.number(u64::from(byte));
         }
         self.number(bytes.len() as u64);

@@ -331,7 +331,8 @@ impl World {
         }
 
         // A stopping broker starts no fetch. In some runs it does, because the controller has to cope with Apache's brokers too.
-        let is_idle = self.plan.seed % 3 != 0 && self.at(node).is_some_and(|one| one.is_stopping);
+        let is_idle =
+            !self.plan.seed.is_multiple_of(3) && self.at(node).is_some_and(|one| one.is_stopping);
         let leader = if leads || is_idle { BrokerId::NONE } else { assigned.state.leader };
         self.follow(node, &partition, leader, epoch);
         Ok(())

@@ -309,10 +309,10 @@ impl World {
         (client.leader, client.is_connected, client.is_waiting) = (None, false, false);
         // The member asks the current coordinator what it knows. Only after it has let the member in: one that is cut off
         // cannot.
-        if let Role::Member { step, .. } = &mut client.role {
-            if matches!(step, Step::Commit | Step::Live) {
-                *step = Step::Join;
-            }
+        if let Role::Member { step, .. } = &mut client.role
+            && matches!(step, Step::Commit | Step::Live)
+        {
+            *step = Step::Join;
         }
         match &mut client.role {
             Role::Producer(producer) => producer.on_disconnected(),
@@ -451,10 +451,11 @@ impl World {
     }
 
     fn synced(&mut self, at: usize, reply: &SyncReply) {
-        if let Role::Member { generation, .. } = self.clients[at].role {
-            if reply.error == ErrorCode::NONE && !reply.assignment.is_empty() {
-                self.committer = (at, generation);
-            }
+        if let Role::Member { generation, .. } = self.clients[at].role
+            && reply.error == ErrorCode::NONE
+            && !reply.assignment.is_empty()
+        {
+            self.committer = (at, generation);
         }
         self.goes_on(at, reply.error, Step::Ask);
     }

@@ -383,12 +383,13 @@ impl World {
             // As in Kafka, the file has only a start that lies inside the first segment.
             let first_segment = process.shard.log_mut(&partition).map(|log| log.first_segment());
             let is_inside = first_segment.is_some_and(|base| offsets.log_start > base);
-            let cleaned_to =
-                if process.is_stopping || self.now / SECOND % CLEANER_CHECKPOINT_SECONDS == 0 {
-                    process.shard.log_mut(&partition).and_then(|log| log.cleaned_to())
-                } else {
-                    node.volume.checkpoints.get(&partition).and_then(|last| last.cleaned_to)
-                };
+            let cleaned_to = if process.is_stopping
+                || (self.now / SECOND).is_multiple_of(CLEANER_CHECKPOINT_SECONDS)
+            {
+                process.shard.log_mut(&partition).and_then(|log| log.cleaned_to())
+            } else {
+                node.volume.checkpoints.get(&partition).and_then(|last| last.cleaned_to)
+            };
             let checkpoint = Checkpoint {
                 cleaned_to,
                 sole_isr_epoch: process.shard.run_on(&partition, sole_isr_epoch).ok().flatten(),
@@ -401,7 +402,8 @@ impl World {
 
         // Simulated logs are far below the budget of a directory. So a third of the plans add resume points by the clock, and
         // faults can strike before their flushes end.
-        if self.plan.seed % 3 == 2 && self.now / SECOND % 3 == 0 && !process.is_stopping {
+        if self.plan.seed % 3 == 2 && (self.now / SECOND).is_multiple_of(3) && !process.is_stopping
+        {
             for partition in process.shard.offsets().into_keys() {
                 let _ = process.shard.run_on(&partition, |hosted| hosted.log.add_resume_point());
             }

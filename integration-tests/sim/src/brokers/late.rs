@@ -74,12 +74,12 @@ impl World {
 
         let connection = ConnectionId(conn);
         let connections = &mut process.producer_connections;
-        if let Some((transactional_id, producer, purpose)) = identify(ask) {
-            if !connections.admit(Sender { transactional_id, producer, connection }, purpose) {
-                self.coverage.happened("replaced connection closed");
-                self.send(conn, false, Message::Closed);
-                return false;
-            }
+        if let Some((transactional_id, producer, purpose)) = identify(ask)
+            && !connections.admit(Sender { transactional_id, producer, connection }, purpose)
+        {
+            self.coverage.happened("replaced connection closed");
+            self.send(conn, false, Message::Closed);
+            return false;
         }
 
         let coordinator = &process.transactions.machine;

@@ -291,7 +291,7 @@ impl Plan {
 
     /// `log.flush.before.ack`
     pub(super) fn syncs_first(&self) -> bool {
-        self.flushes && self.seed % 4 != 0
+        self.flushes && !self.seed.is_multiple_of(4)
     }
 
     /// With faults of all kinds, with accidents, or with slow machines.

@@ -208,7 +208,7 @@ impl World {
     /// The lease is not checked: the coordinator's epochs alone have to stop a former leader.
     pub(super) fn share_fetch_asked(&mut self, node: usize, asker: Asker, request: &ShareFetch) {
         let (now, now_ms, key) = (self.now, self.now / MS, key_of(request.index));
-        let isolation = match self.plan.transactional > 0 && self.plan.seed % 2 == 0 {
+        let isolation = match self.plan.transactional > 0 && self.plan.seed.is_multiple_of(2) {
             true => Isolation::TxnCommitted,
             false => Isolation::HighWatermark,
         };

@@ -167,7 +167,7 @@ impl World {
             75..84 => Operation::Exists { path, watch },
             84..92 => Operation::Children { path, watch },
             92..98 => Operation::Sync,
-            98 if n % 4 == 0 => Operation::Check { path, version },
+            98 if n.is_multiple_of(4) => Operation::Check { path, version },
             98 => Operation::Sync,
             _ if self.rng.chance(30) => Operation::Close,
             _ => Operation::Delete { path: format!("/e{}", n % 5), version },

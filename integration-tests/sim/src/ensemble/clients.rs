@@ -191,7 +191,7 @@ impl World {
             timeout,
             session_id: client.view.session.0,
             password: Some(&client.password),
-            read_only: self.plan.read_only && index % 2 == 0,
+            read_only: self.plan.read_only && index.is_multiple_of(2),
         });
         let view = &self.clients[index].view;
         let (session, seen) = (view.session, view.seen);

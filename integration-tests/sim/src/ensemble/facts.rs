@@ -118,13 +118,13 @@ impl Facts {
             let began_with = self.began_with.get(&epoch_of(zxid));
             config = began_with.map_or(config, |&known| known.max(config));
         }
-        if let Body::SetData { data, .. } = &read.body {
-            if read.header.op == OpCode::Reconfig.code() {
-                let view = View::parse("a transaction", data.unwrap_or_default(), true);
-                let view = view.map_err(|e| format!("configuration of 0x{zxid:x}: {e}"))?;
-                self.configs.insert(zxid, view);
-                config = zxid;
-            }
+        if let Body::SetData { data, .. } = &read.body
+            && read.header.op == OpCode::Reconfig.code()
+        {
+            let view = View::parse("a transaction", data.unwrap_or_default(), true);
+            let view = view.map_err(|e| format!("configuration of 0x{zxid:x}: {e}"))?;
+            self.configs.insert(zxid, view);
+            config = zxid;
         }
         let proposal = Proposal {
             config,

@@ -87,7 +87,7 @@ impl Plan {
         if self.has_log_disk {
             config.log_dir = "/logs".into();
         }
-        config.pre_alloc = if self.seed % 2 == 0 { 4096 } else { 1 << 16 };
+        config.pre_alloc = if self.seed.is_multiple_of(2) { 4096 } else { 1 << 16 };
         if self.smallest.contains(&Limit::LogSize) {
             (config.pre_alloc, config.log_size_limit) = (0, Some(1024));
         }

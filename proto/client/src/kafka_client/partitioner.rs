@@ -18,14 +18,13 @@ pub fn murmur2(data: &[u8]) -> i32 {
     const SEED: u32 = 0x9747_b28c;
 
     let mut h = SEED ^ data.len() as u32;
-    let mut words = data.chunks_exact(4);
-    for word in &mut words {
-        let k = u32::from_le_bytes([word[0], word[1], word[2], word[3]]).wrapping_mul(M);
+    let (words, rest) = data.as_chunks();
+    for word in words {
+        let k = u32::from_le_bytes(*word).wrapping_mul(M);
         let k = (k ^ (k >> 24)).wrapping_mul(M);
         h = h.wrapping_mul(M) ^ k;
     }
 
-    let rest = words.remainder();
     if !rest.is_empty() {
         for (i, byte) in rest.iter().enumerate() {
             h ^= u32::from(*byte) << (8 * i);

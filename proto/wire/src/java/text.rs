@@ -113,8 +113,8 @@ impl Decoder {
             return;
         }
 
-        let pairs = self.held.chunks_exact(2);
-        let mut units: Vec<u16> = pairs.map(|pair| encoding.unit([pair[0], pair[1]])).collect();
+        let (pairs, _) = self.held.as_chunks();
+        let mut units: Vec<u16> = pairs.iter().map(|pair| encoding.unit(*pair)).collect();
         // the other half of a surrogate pair is on its way
         if units.last().is_some_and(|unit| (0xd800..0xdc00).contains(unit)) {
             units.pop();

@@ -140,13 +140,12 @@ fn xxh32(bytes: &[u8]) -> u32 {
     let round = |acc: u32, c: &[u8]| {
         acc.wrapping_add(word(c).wrapping_mul(P[1])).rotate_left(13).wrapping_mul(P[0])
     };
-    let stripes = bytes.chunks_exact(16);
-    let mut rest = stripes.remainder();
+    let (stripes, mut rest) = bytes.as_chunks::<16>();
 
     let mut h = if bytes.len() >= 16 {
         let mut acc = [P[0].wrapping_add(P[1]), P[1], 0, 0u32.wrapping_sub(P[0])];
         for stripe in stripes {
-            for (a, c) in acc.iter_mut().zip(stripe.chunks_exact(4)) {
+            for (a, c) in acc.iter_mut().zip(stripe.as_chunks::<4>().0) {
                 *a = round(*a, c);
             }
         }

@@ -255,7 +255,7 @@ impl DataFile {
         let mut batches = std::mem::take(&mut self.unwritten);
         let mut slices = [IoSlice::new(&[]); 2 * MAX_BATCHES_PER_WRITE];
         let mut len = 0;
-        for ((head, records), slots) in batches.iter().zip(slices.chunks_exact_mut(2)) {
+        for ((head, records), slots) in batches.iter().zip(slices.as_chunks_mut::<2>().0) {
             len += (head.len() + records.len()) as u64;
             slots[0] = IoSlice::new(head);
             slots[1] = IoSlice::new(records);

@@ -41,11 +41,11 @@ pub(super) fn check(
         session: SessionId(record.header.client_id),
         changed: BTreeMap::new(),
     };
-    if let Body::Error(code) = record.body {
-        if code != answer.err {
-            let replied = answer.err;
-            return Err(format!("failed with {code}, error {replied} was sent"));
-        }
+    if let Body::Error(code) = record.body
+        && code != answer.err
+    {
+        let replied = answer.err;
+        return Err(format!("failed with {code}, error {replied} was sent"));
     }
     let right = match operation {
         // Membership is checked elsewhere.

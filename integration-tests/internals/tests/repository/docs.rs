@@ -523,8 +523,10 @@ fn loggers_name_modules_that_exist() {
         modules
             .filter_map(|rest| rest.split('"').next())
             .filter(|module| {
-                // The published names of these modules leave out their floors.
+                // The published names of these modules leave out their folders.
                 let path = match *module {
+                    "handlers::access" => "handlers/security/access".to_owned(),
+                    "handlers::fetch" => "handlers/records/fetch".to_owned(),
                     "log::load" => "log/jobs/load".to_owned(),
                     "log::producer" => "log/state/producer".to_owned(),
                     _ => module.replace("::", "/"),

@@ -10,14 +10,11 @@ others. So each job belongs to exactly one part, and a new test needs no entry i
 """
 
 import argparse
-import contextlib
 import dataclasses
-import functools
 import json
 import os
 import pathlib
 import re
-import resource
 import signal
 import subprocess
 import sys
@@ -33,6 +30,9 @@ LIMIT_OF_ALL_S = 4 * 3600
 POLL_S = 0.05
 COSTLIEST_JOBS = 10
 LOWEST_PRIORITY = 19
+# Without root, Linux accepts one change of a session's priority in this time.
+AUTOGROUP_INTERVAL_S = 0.1
+AUTOGROUP_ATTEMPTS = 10
 CORES = os.sched_getaffinity(0)
 # The time over which idle cores are measured.
 SAMPLE_S = 0.4
@@ -59,6 +59,8 @@ class Job:
     is_lint: bool = False
     process: subprocess.Popen = None
     started: float = 0
+    # The moment from which its time limit counts.
+    limit_from: float = 0
     ended: float = 0
     cpu: float = 0
     counts: tuple = (0, 0, 0)
@@ -225,35 +227,39 @@ class SpareCores:
     def __init__(self) -> None:
         self.last = CoreTimes.read()
 
-    def sample(self) -> float:
+    def sample(self, background_jobs: int) -> float:
         """Returns the spare cores since the previous sample, or 0 if that was too recent."""
         if time.monotonic() - self.last.moment < SAMPLE_S:
             return 0
         before, now = self.last, CoreTimes.read()
         self.last = now
-        spare = now.idle - before.idle + now.at_low_priority - before.at_low_priority
-        return spare / (now.moment - before.moment)
+        seconds = now.moment - before.moment
+        idle = (now.idle - before.idle) / seconds
+
+        # Only our jobs in the background are known to give way. Under `nice`, Linux counts all our jobs as it does those.
+        if os.nice(0) > 0:
+            return idle
+        return idle + min((now.at_low_priority - before.at_low_priority) / seconds, background_jobs)
 
 
 def log_of(job, options):
     return options.logs / f"{job.name.replace('::', '.')}.log"
 
 
-def enter_background(limit_s: int) -> None:
-    """Gives this process a session of its own, the lowest priority, and a limit on its CPU time."""
+def enter_background() -> None:
+    """Gives this process a session of its own, and the lowest priority."""
     os.setsid()
     os.nice(LOWEST_PRIORITY)
-    resource.setrlimit(resource.RLIMIT_CPU, (limit_s, limit_s))
+
     # Where Linux shares the cores among sessions first, the session needs that priority too. Servers that detach have their own.
-    with contextlib.suppress(OSError):
-        pathlib.Path("/proc/self/autogroup").write_text(str(LOWEST_PRIORITY))
-
-
-def time_limit(job: Job, options: argparse.Namespace) -> int:
-    """Returns the seconds that a job may take. For one in the background, that is its CPU time."""
-    if options.all or options.ignored:
-        return LIMIT_OF_ALL_S
-    return 2 * LIMIT_S if job.name.endswith(ONE_PROCESS) else LIMIT_S
+    for _ in range(AUTOGROUP_ATTEMPTS):
+        try:
+            pathlib.Path("/proc/self/autogroup").write_text(str(LOWEST_PRIORITY))
+            return
+        except BlockingIOError:
+            time.sleep(AUTOGROUP_INTERVAL_S)
+        except OSError:
+            return
 
 
 def start(job, options):
@@ -262,12 +268,12 @@ def start(job, options):
     if options.part == "basic" and not job.is_whole_program:
         env["TEST_BASIC"] = "1"
 
-    prepare = functools.partial(enter_background, time_limit(job, options)) if job.is_background else os.setpgrp
+    prepare = enter_background if job.is_background else os.setpgrp
     with log_of(job, options).open("wb") as log:
         job.process = subprocess.Popen(
             job.command, cwd=job.folder, env=env, stdin=subprocess.DEVNULL, stdout=log, stderr=log, preexec_fn=prepare
         )
-    job.started = time.monotonic()
+    job.started = job.limit_from = time.monotonic()
 
 
 def kill(job):
@@ -288,9 +294,10 @@ def count_results(text):
 
 def finish(job, progress, options):
     """Reports a job if it has ended, and returns whether it has."""
-    # A job in the background may get no core until all others have ended.
-    limit = time_limit(job, options) + (LIMIT_OF_ALL_S if job.is_background else 0)
-    is_late = time.monotonic() - job.started > limit
+    limit = LIMIT_OF_ALL_S if options.all or options.ignored else LIMIT_S
+    if job.name.endswith(ONE_PROCESS):
+        limit = max(limit, 2 * LIMIT_S)
+    is_late = time.monotonic() - job.limit_from > limit
     if is_late:
         kill(job)
     pid, status, usage = os.wait4(job.process.pid, os.WNOHANG)
@@ -346,8 +353,15 @@ def run(jobs, options):
                 ended = len(jobs) - len(waiting) - len(running)
                 if finish(job, f"{ended + 1}/{len(jobs)}", options):
                     running.remove(job)
-            count = sum(not job.is_background for job in running)
-            has_room = count < max_jobs and (spare.sample() >= 0.5 or count < min_jobs)
+
+            # A job in the background may get no core until all others have ended.
+            background = [job for job in running if job.is_background]
+            count = len(running) - len(background)
+            if count:
+                for job in background:
+                    job.limit_from = time.monotonic()
+
+            has_room = count < max_jobs and (spare.sample(len(background)) >= 0.5 or count < min_jobs)
             chosen = choose_next(waiting, running, has_room)
             if chosen and len(running) != options.jobs:
                 start(chosen, options)

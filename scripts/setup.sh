@@ -84,7 +84,12 @@ is_rust_from_rustup() { [ "$(rustup which rustc 2> /dev/null)" -ef "$(rustc --pr
 # The user's shell may not have rustup's folder on its PATH, or only after Debian's compiler.
 add_cargo_folder() {
   local folder=${CARGO_HOME:-$HOME/.cargo}/bin
-  if [[ :$PATH: != *":$folder:"* ]] || ! has_rust; then PATH=$folder:$PATH; fi
+  if ! has_rust; then
+    PATH=$folder:$PATH
+  elif [[ :$PATH: != *":$folder:"* ]]; then
+    # An outdated Rust in that folder must not hide the user's.
+    if PATH=$folder:$PATH has_rust; then PATH=$folder:$PATH; else PATH=$PATH:$folder; fi
+  fi
 }
 
 # Selects for this run an installed release of rustup that is new enough, or fails.

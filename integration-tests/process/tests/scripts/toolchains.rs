@@ -63,6 +63,13 @@ fn assert_fails(machine: &Machine, commands: &str, reason: &str) {
 }
 
 #[test]
+fn old_rust_outside_the_path_does_not_hide_a_new_one() {
+    let machine = make_machine(&[("cargo", ""), ("rustc", "echo rustc 1.100.0")]);
+    add_toolchain(&machine, ".cargo", "1.85.0");
+    assert_calls(&machine, "need_rust; rust_version", "1.100.0\n", "");
+}
+
+#[test]
 fn old_rust_stays_the_default_and_the_new_one_is_downloaded_once() {
     let machine = make_machine(&OLD_RUST);
     machine.program("rustup", RUSTUP);

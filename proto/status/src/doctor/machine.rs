@@ -11,6 +11,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use proto::host_port::{HostPort, is_wildcard, strip_brackets};
+use proto::quorum::PortKind;
 use proto_runtime::net::port_holder::{self, Holder};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::proc::{self, ProcessDir};
@@ -90,20 +91,23 @@ pub(super) async fn inspect(
         ));
         add_broker_data(&mut file, server.as_ref().map(|server| server.pid));
 
-        match &server {
-            Some(server) => {
-                add_options(&mut file, server);
-                machine.servers.push(describe_server(server));
-                let folders = file.data_folders().into_iter().map(|(_, path)| PathBuf::from(path));
-                for folder in folders.chain(file.quorum_dir()) {
-                    machine.kept_certificates.extend(KEPT_CERTIFICATES.read(&folder));
-                    machine.failed_logins.extend(FAILED_LOGINS.read(&folder));
-                }
+        if let Some(server) = &server {
+            add_options(&mut file, server);
+            machine.servers.push(describe_server(server));
+            let folders = file.data_folders().into_iter().map(|(_, path)| PathBuf::from(path));
+            for folder in folders.chain(file.quorum_dir()) {
+                machine.kept_certificates.extend(KEPT_CERTIFICATES.read(&folder));
+                machine.failed_logins.extend(FAILED_LOGINS.read(&folder));
             }
-            None => machine.taken_ports.extend(taken_ports(&file)),
         }
 
+        // The folders have the server's id, on which its client port depends.
         add_folders(&mut machine, &file);
+        if server.is_none() {
+            let own_id = machine.server_id(&file);
+            machine.taken_ports.extend(taken_ports(&file, own_id));
+        }
+
         add_hosts(&mut machine, &file);
         let with_secrets = read_with_overrides(path, server.as_ref())?;
         let mut stores = Vec::new();
@@ -346,17 +350,17 @@ fn changed_ahead_ms(folder: &Path) -> Option<i64> {
 }
 
 /// Ports of a server that does not run, where others listen.
-fn taken_ports(file: &ConfigFile) -> Vec<TakenPort> {
+fn taken_ports(file: &ConfigFile, own_id: Option<i64>) -> Vec<TakenPort> {
     let mut ports: Vec<(&str, Option<u16>)> = Vec::new();
     match file.kind {
         Kind::ZooKeeper => {
-            let port = |key, default| match file.value(key) {
-                Some(value) => value.parse().ok(),
-                None => default,
-            };
-            ports.push(("clientPort", port("clientPort", None)));
+            if let Some(address) = file.client_address(own_id, PortKind::Plain) {
+                let key = if address.is_from_line { "server.N" } else { "clientPort" };
+                ports.push((key, Some(address.port)));
+            }
             if file.value("admin.enableServer") != Some("false") {
-                ports.push(("admin.serverPort", port("admin.serverPort", Some(8080))));
+                let port = file.value("admin.serverPort").unwrap_or("8080");
+                ports.push(("admin.serverPort", port.parse().ok()));
             }
         }
         Kind::Broker => {
@@ -465,6 +469,26 @@ fn oom_kills(root: &Path) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn taken_client_port_is_found_in_the_key_and_in_the_own_line() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("zoo.cfg");
+
+        for (line, expected) in [
+            (format!("clientPort={port}"), Some("clientPort")),
+            (format!("server.1=a:1:2;{port}"), Some("server.N")),
+            (format!("server.2=a:1:2;{port}"), None),
+        ] {
+            std::fs::write(&path, format!("dataDir=/none\nadmin.enableServer=false\n{line}"))
+                .unwrap();
+            let file = ConfigFile::read(path.to_str().unwrap()).unwrap();
+            let taken = taken_ports(&file, Some(1));
+            assert_eq!(taken.first().map(|taken| taken.key.as_str()), expected, "{line}");
+        }
+    }
 
     #[test]
     fn system_files_are_read() {

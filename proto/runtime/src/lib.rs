@@ -10,5 +10,6 @@ pub mod process;
 pub mod sync;
 pub mod version;
 
-// `Cargo.toml` has the reason for this dependency.
+// `Cargo.toml` has the reason for these dependencies.
 use anyhow as _;
+use rustix as _;

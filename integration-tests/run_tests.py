@@ -334,9 +334,9 @@ def choose_next(waiting: list[Job], running: list[Job], has_room: bool) -> Job |
     if first and has_room and not needs_quiet:
         return first
 
-    # A job that needs a quiet machine always finds a core without a job in the background.
-    is_quiet_next = first is not None and (first.runs_alone or first.is_timed)
-    cores = max(len(CORES) - 1, 1) if needs_quiet or is_quiet_next else len(CORES)
+    # Even the lowest priority delays other threads a little, which may change the counts of the section `alone`. So one core stays free.
+    keeps_core = any(job.runs_alone for job in foreground) or (first is not None and first.runs_alone)
+    cores = max(len(CORES) - 1, 1) if keeps_core else len(CORES)
     if len(running) - len(foreground) >= cores:
         return None
     return next((job for job in waiting if job.is_background), None)

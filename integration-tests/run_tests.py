@@ -108,17 +108,18 @@ def find_jobs(options):
         jobs.append(Job("clients", f"suites::{suite}", command, HERE.parent))
     jobs.append(Job("clients", "endurance::short_plan", [sys.executable, HERE / "endurance/run.py", "short"], HERE.parent))
     jobs.append(Job("clients", "endurance::ordinary", ["env", "TEST_SEED=818", sys.executable, HERE / "endurance/run.py", "ordinary"], HERE.parent))
-    jobs.append(Job("clients", "endurance::damage", [sys.executable, HERE / "endurance/run.py", "mixed-damage"], HERE.parent))
     jobs.append(Job("clients", "endurance::topics", [sys.executable, HERE / "endurance/run.py", "topics", "16"], HERE.parent))
-    jobs.append(Job("clients", "endurance::false_alarms", [sys.executable, HERE / "endurance/run.py", "false-alarms", "12"], HERE.parent))
     # No seed repeats the races between its lanes.
     if options.all:
         jobs.append(Job("clients", "endurance::operator", [sys.executable, HERE / "endurance/run.py", "--operator", "short"], HERE.parent))
     jobs.append(Job("unit", "endurance::units", [sys.executable, HERE / "endurance/tests/run.py"], HERE.parent))
     jobs.append(Job("unit", "plateau::units", [sys.executable, HERE / "plateau/tests/run.py"], HERE.parent))
-    # Only the tests of Rust can be marked as ignored.
     if options.ignored:
         jobs.clear()
+    # Only the tests of Rust can be marked as ignored. These long plans with Apache's brokers count as such.
+    if options.all or options.ignored:
+        jobs.append(Job("clients", "endurance::damage", [sys.executable, HERE / "endurance/run.py", "mixed-damage"], HERE.parent))
+        jobs.append(Job("clients", "endurance::false_alarms", [sys.executable, HERE / "endurance/run.py", "false-alarms", "12"], HERE.parent))
     samples = read_long_tests()["ignored"]
     for name, folder, program in test_programs(options.messages):
         tests = list_tests(program)

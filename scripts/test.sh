@@ -255,7 +255,7 @@ case ${1:-} in
     ;;
   ignored)
     options+=(--ignored)
-    set -- unit simulation integration
+    set -- unit simulation clients integration
     ;;
   all)
     options+=(--all)

@@ -84,11 +84,13 @@ is_rust_from_rustup() { [ "$(rustup which rustc 2> /dev/null)" -ef "$(rustc --pr
 # The user's shell may not have rustup's folder on its PATH, or only after Debian's compiler.
 add_cargo_folder() {
   local folder=${CARGO_HOME:-$HOME/.cargo}/bin
-  if ! has_rust; then
-    PATH=$folder:$PATH
-  elif [[ :$PATH: != *":$folder:"* ]]; then
+  if [[ :$PATH: = *":$folder:"* ]]; then
+    has_rust || PATH=$folder:$PATH
+  elif ! PATH=$folder:$PATH has_rust && has_rust; then
     # An outdated Rust in that folder must not hide the user's.
-    if PATH=$folder:$PATH has_rust; then PATH=$folder:$PATH; else PATH=$PATH:$folder; fi
+    PATH=$PATH:$folder
+  else
+    PATH=$folder:$PATH
   fi
 }
 

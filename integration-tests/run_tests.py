@@ -114,17 +114,22 @@ def find_jobs(options):
         jobs.append(Job("clients", "endurance::operator", [sys.executable, HERE / "endurance/run.py", "--operator", "short"], HERE.parent))
     jobs.append(Job("unit", "endurance::units", [sys.executable, HERE / "endurance/tests/run.py"], HERE.parent))
     jobs.append(Job("unit", "plateau::units", [sys.executable, HERE / "plateau/tests/run.py"], HERE.parent))
-    if options.ignored:
-        jobs.clear()
-    # Only the tests of Rust can be marked as ignored. These long plans with Apache's brokers count as such.
-    if options.all or options.ignored:
-        jobs.append(Job("clients", "endurance::damage", [sys.executable, HERE / "endurance/run.py", "mixed-damage"], HERE.parent))
-        jobs.append(Job("clients", "endurance::false_alarms", [sys.executable, HERE / "endurance/run.py", "false-alarms", "12"], HERE.parent))
-    samples = read_long_tests()["ignored"]
+    jobs.append(Job("clients", "endurance::damage", [sys.executable, HERE / "endurance/run.py", "mixed-damage"], HERE.parent))
+    jobs.append(Job("clients", "endurance::false_alarms", [sys.executable, HERE / "endurance/run.py", "false-alarms", "12"], HERE.parent))
+    jobs.append(Job("clients", "endurance::cuts", [sys.executable, HERE / "endurance/run.py", "cuts"], HERE.parent))
+
+    long = read_long_tests()
+    samples = long["ignored"]
+
+    def is_for_release(name: str) -> bool:
+        return position(name, long["release"]) < len(long["release"])
+
+    if not options.all:
+        jobs = [job for job in jobs if is_for_release(job.name) == options.ignored]
     for name, folder, program in test_programs(options.messages):
         tests = list_tests(program)
         stage = {HERE / "process": "integration", HERE / "internals": "integration", HERE / "sim": "simulation"}.get(folder, "unit")
-        left_out = [] if options.all else list_tests(program, "--ignored")
+        left_out = [] if options.all else list_tests(program, "--ignored") + [test for test in tests if is_for_release(f"{name}::{test}")]
         if options.ignored:
             left_out = [test for test in tests if test not in left_out]
         else:
@@ -132,7 +137,7 @@ def find_jobs(options):
         left_out += [test for test in tests if f"{name}::{test}" in options.skip]
         if stage == "unit" or name == "sim":
             command = [program, "--test-threads=2", "--include-ignored", "--exact", *(f"--skip={test}" for test in left_out)]
-            if len(tests) > len(left_out):
+            if set(tests) - set(left_out):
                 jobs.append(Job(stage, f"{folder.name}::{name}", command, folder, is_whole_program=True))
             continue
         groups = {}
@@ -162,10 +167,10 @@ def read_long_tests():
     return sections
 
 
-def position(job, names):
-    """Returns the index of the job, or of its module, among the names. Any other job comes after them all."""
+def position(job_name: str, names: list[str]) -> int:
+    """Returns the index of a job, or of its module, among the names. Any other job comes after them all."""
     for index, name in enumerate(names):
-        if job.name == name or name.endswith("::") and job.name.startswith(name):
+        if job_name == name or name.endswith("::") and job_name.startswith(name):
             return index
     return len(names)
 
@@ -188,17 +193,17 @@ def write_basic_record(jobs, options):
 def choose_jobs(jobs, options):
     """Returns the jobs to start in this part. The long ones come first, because at the end they would leave cores idle."""
     long = read_long_tests()
-    slow = long["timed"] + long["extended"] + long["ignored"]
+    slow = long["timed"] + long["release"] + long["extended"] + long["ignored"]
     if options.part == "basic":
-        jobs = [job for job in jobs if job.stage != "clients" and position(job, slow) == len(slow)]
+        jobs = [job for job in jobs if job.stage != "clients" and position(job.name, slow) == len(slow)]
     elif options.part == "extended":
         done = read_basic_record(options)
         jobs = [job for job in jobs if job.name not in done]
 
     for job in jobs:
-        job.runs_alone = position(job, long["alone"]) < len(long["alone"])
-        job.is_timed = position(job, long["timed"]) < len(long["timed"])
-    return sorted(jobs, key=lambda job: (not job.runs_alone, position(job, slow + long["basic"])))
+        job.runs_alone = position(job.name, long["alone"]) < len(long["alone"])
+        job.is_timed = position(job.name, long["timed"]) < len(long["timed"])
+    return sorted(jobs, key=lambda job: (not job.runs_alone, position(job.name, slow + long["basic"])))
 
 
 @dataclasses.dataclass(frozen=True)

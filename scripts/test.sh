@@ -3,7 +3,7 @@
 #
 #   scripts/test.sh                 the basic tests: all that are quick and need only Rust and Python
 #   scripts/test.sh extended        all others: lints, Apache's servers, the clients' suites, machines with systemd, Docker, a browser
-#   scripts/test.sh ignored         only the tests that are marked as ignored, which each release needs: hours
+#   scripts/test.sh ignored         only the tests that are marked as ignored or listed for a release, which needs them: hours
 #   scripts/test.sh all             both, with further versions of Apache's programs, mixtures and seeds: hours
 #   scripts/test.sh quick           unit tests and a real process of each service: two minutes after a build
 #   scripts/test.sh packages        packages for PCs and Raspberry Pis, and a Pi's kernel and the basic tests in an emulator: two hours
@@ -141,6 +141,9 @@ need_peers() {
 
 need_for_clients() {
   need_peers
+  # The extended tests have only the suites in Go.
+  [ "$part" != extended ] || return 0
+
   # It fetches the sources of librdkafka.
   need_program npm npm
   need_file /usr/include/cppunit/Test.h libcppunit-dev g++ make pkg-config dpkg-dev

@@ -105,8 +105,7 @@ pub(super) struct Connection {
     last_key: i16,
     /// its place in the window, if it is a produce
     last_span: Option<Span>,
-    /// `None` with `log.flush.before.ack`: requests that overlap share one sync
-    window: Option<ProduceWindow>,
+    window: ProduceWindow,
     /// behind those in progress
     entering: Option<PendingBarrier>,
     claims: Claims,
@@ -148,7 +147,6 @@ impl Connection {
         peer.socket = Arc::downgrade(&stream);
 
         let outbox = Outbox::new(rules.readers.clone());
-        let window = (!broker.config().log_flush_before_ack).then(ProduceWindow::new);
         Self {
             activity,
             stream,
@@ -165,7 +163,7 @@ impl Connection {
             rung: Vec::new(),
             last_key: -1,
             last_span: None,
-            window,
+            window: ProduceWindow::new(),
             entering: None,
             claims: Claims::default(),
             burst_bytes: 0,
@@ -368,7 +366,7 @@ impl Connection {
 
     fn has_room_in_window(&self) -> bool {
         let oldest = self.in_progress.front().and_then(|request| request.span);
-        self.window.as_ref().zip(oldest).is_none_or(|(window, oldest)| window.has_room(oldest))
+        oldest.is_none_or(|oldest| self.window.has_room(oldest))
     }
 
     /// Whether the request at the start of the buffer need not wait for the answers to those before it.
@@ -409,8 +407,7 @@ impl Connection {
 
             self.last_key = frames::peek_api_key(&self.buf.bytes).unwrap_or(-1);
             let is_produce = self.last_key == ApiKey::Produce as i16;
-            let window = if is_produce { self.window.as_mut() } else { None };
-            self.last_span = window.map(|window| window.begin(size, self.read_at));
+            self.last_span = is_produce.then(|| self.window.begin(size, self.read_at));
             let frame = frames::take_frame(&mut self.buf.bytes, size);
             if let Some(max) = self.rules.max_read_ahead.filter(|max| size > *max) {
                 // the request's buffer must not outlive its reservation
@@ -557,8 +554,8 @@ impl Connection {
 
             self.oldest += 1;
             self.answered -= request.answer_len();
-            if let Some((window, span)) = self.window.as_mut().zip(request.span) {
-                window.on_answer(span, clock.now());
+            if let Some(span) = request.span {
+                self.window.on_answer(span, clock.now());
             }
 
             match request.work {

@@ -136,6 +136,26 @@ pub enum Mutant {
     SkipSearchForRetry,
     /// the second batch of a new producer overtakes its refused first one (KAFKA-15591)
     OvertakeRefused,
+    /// a segment gets entries in the journal before its note is on the disk
+    JournalBeforeNoteIsSynced,
+    /// a truncation leaves the journal's entries valid
+    TruncateWithJournalNote,
+    /// a compaction or a repair leaves the journal's entries valid
+    ReplaceWithJournalNote,
+    /// a segment loses its journal note while only the journal has its last records
+    RemoveJournalNoteUnsynced,
+    /// a journal note outlasts the run of another broker
+    KeepForeignJournalNote,
+    /// the journal uses blocks again whose segments are not synced
+    CheckpointWithoutSync,
+    /// a deletion removes the journal before the segments of the other logs are synced
+    RemoveJournalUnsynced,
+    /// a replay removes the journal before the segments are synced
+    ReplayWithoutSync,
+    /// a replay writes entries beyond the end of a segment
+    ReplayPastGap,
+    /// a replay takes a damaged block for the end of the journal
+    TakeDamagedBlockForTorn,
 }
 
 #[cfg(debug_assertions)]
@@ -147,6 +167,15 @@ thread_local! {
 #[cfg(debug_assertions)]
 pub fn set(mutant: Option<Mutant>) {
     ACTIVE.set(mutant);
+}
+
+/// Runs `work` with a bug. Only this crate's unit tests are compiled with it.
+#[cfg(test)]
+pub(crate) fn run_with<T>(mutant: Mutant, work: impl FnOnce() -> T) -> T {
+    set(Some(mutant));
+    let result = work();
+    set(None);
+    result
 }
 
 /// Whether this bug is in.

@@ -48,8 +48,10 @@ pub(crate) const MEASURED_SECONDS: u64 = MEASURED_WRITE_BACKS * WRITE_BACK_SECON
 /// A run that ends later than this has not had the sensors' rate.
 const MAX_DELAY: Duration = Duration::from_secs(10);
 
-/// The first line restores the default interval of retention, which the other loads shorten.
+/// The first line restores the default interval of retention, which the other loads shorten. The second is our default on a memory
+/// card, for which the loop devices stand.
 const LINES: &str = "log.retention.check.interval.ms=300000\n\
+    log.flush.gather.ms=200\n\
     offsets.topic.replication.factor=3\n\
     min.insync.replicas=2\n\
     security.inter.broker.protocol=SSL\n\

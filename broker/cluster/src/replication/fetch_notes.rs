@@ -20,6 +20,8 @@ pub struct FetchNotes {
     /// Set if a follower may continue at `missing_until`. It has the leader epochs of the offsets that the follower skips.
     pub epochs_to_skip: Option<Vec<EpochEntry>>,
     pub deletions: DeletionNotes,
+    /// The leader gathers, and these records may wait for the follower's next tick.
+    pub is_unhurried: bool,
 }
 
 impl FetchNotes {
@@ -29,6 +31,7 @@ impl FetchNotes {
         Self {
             requested_start: must_delete.then_some(plan.requested_start),
             deletions: plan.deletions.clone(),
+            is_unhurried: plan.is_hurried == Some(false),
             ..Self::default()
         }
     }
@@ -60,6 +63,8 @@ impl FetchNotes {
         lines.extend(self.requested_start.map(|offset| format!("requested.start={offset}")));
         lines.extend(self.missing_until.map(|offset| format!("missing.until={offset}")));
 
+        lines.extend(self.is_unhurried.then(|| "records=unhurried".to_owned()));
+
         let DeletionNotes { are_held, purged_end, missed } = &self.deletions;
         lines.extend(are_held.then(|| "deletions=held".to_owned()));
         lines.extend(purged_end.map(|offset| format!("purged.below={offset}")));
@@ -85,6 +90,7 @@ impl FetchNotes {
                 purged_end: value("purged.below=").and_then(|text| text.parse().ok()),
                 missed: value("missed=").and_then(parse_range),
             },
+            is_unhurried: value("records=") == Some("unhurried"),
         }
     }
 }
@@ -122,6 +128,7 @@ mod tests {
                     purged_end: Some(7),
                     missed: Some(3..9),
                 },
+                is_unhurried: true,
             };
             assert_eq!(FetchNotes::from_tags(&notes.to_tags()), notes);
         }

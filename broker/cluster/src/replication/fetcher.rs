@@ -17,7 +17,7 @@ use broker_common::config::KafkaConfig;
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::partition::follower::LeaderFeatures;
-use broker_storage::shard::{Partition, ShardGone, Shards};
+use broker_storage::shard::{MAX_GATHERED_BYTES, Partition, ShardGone, Shards};
 use proto::kafka::messages::fetch::{FetchRequest, FetchResponse, ReplicaState};
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
@@ -29,10 +29,12 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use super::apply::{Work, apply};
+use super::fetch_notes::FetchNotes;
 use super::fetch_session::Changes;
 use super::followers::{Followers, Step, backoff_after};
 use super::lag_diagnosis::{LagMonitor, Line};
 use super::offset_queries::{self, Asked, QueryVersions};
+use super::parking::Parking;
 use super::versions::{Protocol, request_version};
 use crate::dial::{Timeouts, Unreachable, dial};
 
@@ -118,6 +120,7 @@ struct Link {
     connection: Connection,
     fetch_version: i16,
     query_versions: QueryVersions,
+    parking: Parking,
 }
 
 /// The wait before the next round.
@@ -334,7 +337,7 @@ impl Fetcher {
         self.followers.begin_session();
         while let Some(mut todo) = self.followers.next_work(leader) {
             self.query_offsets(todo.asked, &mut todo.works).await?;
-            self.apply(todo.works).await?;
+            self.apply(todo.works, Duration::ZERO).await?;
         }
 
         let max_bytes = self.peers.config().replica_fetch_max_bytes;
@@ -403,6 +406,7 @@ impl Fetcher {
                 list_offsets: request_version::<ListOffsetsRequest>(protocol, &connection)?,
             },
             connection,
+            parking: Parking::new(self.shards.gather_interval()),
         })
     }
 
@@ -467,10 +471,15 @@ impl Fetcher {
         } else {
             link.fetch_version.min(FIRST_TOPIC_ID_VERSION - 1)
         };
-        let request = self.build_request(version, changes);
+        let mut request = self.build_request(version, changes);
+
+        let asked = Instant::now();
+        if let Some(wait) = link.parking.fetch_wait(asked, now_ms()) {
+            request.min_bytes = request.min_bytes.max(MAX_GATHERED_BYTES as i32);
+            request.max_wait_ms = request.max_wait_ms.min(wait.as_millis() as i32);
+        }
 
         let connection = link.connection.clone();
-        let asked = Instant::now();
         let answer = self
             .await_response(async move { connection.call_with_version(version, &request).await });
         let answer = answer.await?;
@@ -482,10 +491,21 @@ impl Fetcher {
         let continued = session.on_response(answer.error_code, answer.session_id);
         continued.map_err(FetchError::Session)?;
 
+        let sync_delay = self.update_parking(&answer, answered);
         let works = self.read_response(answer, version);
-        self.apply(works).await?;
+        self.apply(works, sync_delay).await?;
         self.lag_monitor.record_fetch(answered - asked, answered.elapsed());
         Ok(())
+    }
+
+    /// Shows an answer to the parking. Returns the time for which the sync of its records may wait.
+    fn update_parking(&mut self, answer: &FetchResponse, now: Instant) -> Duration {
+        let Some(link) = &mut self.link else { return Duration::ZERO };
+        let partitions = answer.responses.iter().flat_map(|topic| &topic.partitions);
+        let with_records = partitions.filter(|data| !data.records.is_empty());
+        let are_unhurried =
+            with_records.map(|data| FetchNotes::from_tags(&data.unknown_tags).is_unhurried);
+        link.parking.on_answer(are_unhurried, now, now_ms())
     }
 
     /// Waits for an answer, and takes orders meanwhile.
@@ -552,8 +572,12 @@ impl Fetcher {
         }
     }
 
-    /// Runs the work on the logs, and reports each result to the followers.
-    async fn apply(&mut self, works: Vec<(TopicPartition, Work)>) -> Result<(), FetchError> {
+    /// Runs the work on the logs, and reports each result to the followers. A sync that is due begins within `sync_delay`.
+    async fn apply(
+        &mut self,
+        works: Vec<(TopicPartition, Work)>,
+        sync_delay: Duration,
+    ) -> Result<(), FetchError> {
         if works.is_empty() {
             return Ok(());
         }
@@ -598,7 +622,7 @@ impl Fetcher {
 
         if !unsynced.is_empty() {
             let names = unsynced.iter().map(|(partition, ..)| partition.clone()).collect();
-            let synced = self.shards.sync(names).await?;
+            let synced = self.shards.sync(names, sync_delay).await?;
             let now = Instant::now();
             for ((partition, step, done), synced) in unsynced.into_iter().zip(synced) {
                 self.followers.on_step_done(partition, step, synced.map(|()| done), now);

@@ -62,6 +62,7 @@ mod log_dirs;
 pub mod missed_deletions;
 pub mod missing_logs;
 mod offset_queries;
+mod parking;
 pub mod recover_orders;
 pub mod repair_source;
 pub mod replica_manager;

@@ -181,6 +181,7 @@ fields! {
     log_dir_limit_min_age_ms: i64 = "log.dir.limit.min.age.ms",
     log_dir_min_free_bytes: Option<u64> = "log.dir.min.free.bytes",
     log_flush_before_ack: bool = "log.flush.before.ack",
+    log_flush_gather_ms: Option<u64> = "log.flush.gather.ms",
     log_flush_offset_checkpoint_interval_ms: i32 = "log.flush.offset.checkpoint.interval.ms",
     log_flush_scheduler_interval_ms: i64 = "log.flush.scheduler.interval.ms",
     log_flush_start_offset_checkpoint_interval_ms: i32 = "log.flush.start.offset.checkpoint.interval.ms",

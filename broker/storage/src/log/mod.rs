@@ -3,15 +3,14 @@
 //!
 //! # The problem
 //!
-//! By default an append is acknowledged before it is synced, and replication provides the durability. So a crash can leave any
-//! unsynced part of a file missing, and a new leader can make a replica cut off its end. The log has to come back as a valid
-//! prefix of what was written, in files that Apache's broker can open.
+//! A crash can leave any unsynced part of a file missing, and a new leader can make a replica cut off its end. The log has to come
+//! back as a valid prefix of what was written, in files that Apache's broker can open.
 //!
 //! # Invariants
 //!
 //! - Log start <= high watermark <= log end. Retention deletes only segments below the high watermark.
 //! - Everything below the recovery point is on stable storage. A flush moves that point only if the log was not truncated
-//!   while the flush ran.
+//!   while the flush ran. The records up to the durable end are at least in the directory's journal (`files/journal/`).
 //! - Leader epochs and their first offsets both grow. A flush writes their file before the recovery point passes them, and
 //!   recovery reads the later ones from the batches.
 //! - The log has every record between its start and its end, or it knows which it is missing (`state/damage/`).
@@ -39,7 +38,7 @@
 //! | `partition_log/` | [`Log`] with its private fields: append, read, roll, truncate, replace segments, and flush |
 //! | `state/` | the list of segments, producers, leader epochs, the start, purged deletions, known damage, and resume points |
 //! | `segment/` | one data file with its indexes and its holes, and the walks through its batches |
-//! | `files/` | each operation on the disk, markers, checkpoints, settings, and errors |
+//! | `files/` | each operation on the disk, the journal, markers, checkpoints, settings, and errors |
 //!
 //! # Differences from Apache's log
 //!
@@ -72,6 +71,10 @@ pub use files::decompression_memory::validate_within_memory;
 pub(crate) use files::decompression_memory::{cleaner_limit, read_within_memory};
 pub use files::error::LogError;
 pub use files::file::{self, Disk, NotCached, WriteBack};
+#[cfg(test)]
+pub(crate) use files::journal::JOURNAL_FILE;
+pub(crate) use files::journal::replay::{remove_journal, replay_journal};
+pub(crate) use files::journal::ring::Checkpoint;
 pub use files::missing::{DamagedRange, MissingRecords, RepairState, describe_offsets};
 pub use files::sectors::simulated as simulated_sectors;
 pub(crate) use files::{checkpoint, ops, path_error};
@@ -82,6 +85,7 @@ pub use jobs::cleaner::clean::{
 pub use jobs::cleaner::last_of_producers;
 pub(crate) use jobs::follow_start::follow_start;
 pub use jobs::follow_start::{LeadersStart, fall_behind_start};
+pub(crate) use jobs::journal::Journal;
 pub(crate) use jobs::limit::{StableSegment, delete_for_limit, stable_segments};
 pub use jobs::load::{Checkpointed, LoadOptions, Observer, open_log, open_log_observed};
 pub use jobs::repair::inspection::{Inspection, inspection_from, next_inspection};
@@ -103,6 +107,7 @@ pub use partition_log::flush::{FlushJob, FlushTicket};
 pub(crate) use partition_log::offer::Gauge;
 pub use partition_log::read::{EpochEnd, Isolation, ReadPlan};
 pub(crate) use partition_log::set_aside::record_set_aside_event;
+pub(crate) use partition_log::tail::TailPoint;
 pub use partition_log::{Log, Offsets, ProducerTxnStatus};
 pub(crate) use segment::output::MAX_SEGMENT_BYTES;
 pub use segment::views::LastWrite;

@@ -18,6 +18,7 @@ mod damage;
 mod decompression_cost;
 mod files;
 mod healing;
+mod journal;
 mod kills;
 mod producers;
 mod retention;

@@ -194,7 +194,7 @@ impl SimShard {
     ) {
         let within = needs_all.then_some(FOR_EVER);
         let reply = AppendReply::Call(done);
-        self.worker.stage_appends(vec![item], origin, within, None, reply);
+        self.worker.stage_appends(vec![item], origin, within, None, super::Urgency::Hurried, reply);
         self.worker.write_staged();
         self.remove_files();
     }

@@ -94,7 +94,7 @@ fn submit<const N: usize>(shards: &Shards, partitions: [i32; N], value: &[u8]) -
         checked: None,
         provided: AppendCondition::Nothing,
     });
-    match shards.submit_append(items.into(), Origin::Client, None, None) {
+    match shards.submit_append(items.into(), Origin::Client, None, None, Urgency::Hurried) {
         Ok(Submitted::Queued(append)) => append,
         _ => panic!("no room"),
     }

@@ -48,6 +48,8 @@ pub(super) const KEYS: &[Key] = &[
         "With less free space, the broker treats a disk as [full](recovery.md#disks). The default is 32 MB, or 2 % of a small disk. With 0, a disk without room has failed.").internal().deleting(&[DeletedTopics, CutRecords]),
     key("log.flush.before.ack", Bool, Some("false"), Any, Medium, ReadOnly, Ours, Effective,
         "With `acks=all`, the leader acknowledges a record only when [all replicas in sync have it on their disks](../guide/failures.md#a-power-cut).").internal(),
+    key("log.flush.gather.ms", Long, None, Between(0, 400), Medium, ReadOnly, Ours, Effective,
+        "Unhurried records [wait up to this long to share a sync](kafka.md#syncs). The default is 200 on a memory card, and 0 on other disks.").internal(),
     key("log.flush.interval.messages", Long, Some("9223372036854775807"), AtLeast(1), High, ClusterWide, Both, Effective,
         "Messages appended to a partition before it is flushed."),
     key("log.flush.interval.ms", Long, None, Any, High, ClusterWide, Both, Effective,

@@ -110,6 +110,7 @@ async fn delete(
 
     let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let shards = call.broker.shards();
+    shards.show_answered_records(vec![partition(topic, index)]).await.map_err(|_| not_leader)?;
     let work = shards.run_on(partition(topic, index), move |hosted| {
         hosted.check_leader(None)?;
         // Premise: the topic is known to have `delete` in its cleanup.policy.

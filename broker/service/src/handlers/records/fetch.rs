@@ -5,6 +5,7 @@
 
 use std::fs::File;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use broker_cluster::replication::fetch_notes::{FIRST_VERSION_WITH_NOTES, FetchNotes};
@@ -226,6 +227,16 @@ impl Fetch {
         ids_differ.then_some(ErrorCode::INCONSISTENT_TOPIC_ID)
     }
 
+    /// Lets a consumer that has just connected or written see what `acks=1` has answered. Later fetches wait for it as usual, so
+    /// they add no sync.
+    async fn show_answered_records(&self, items: &ReadItems) -> Result<(), ShardGone> {
+        if self.follower.is_some() || self.call.peer.has_fetched.swap(true, Ordering::AcqRel) {
+            return Ok(());
+        }
+        let partitions = items.iter().map(|(_, item)| item.partition.clone()).collect();
+        Box::pin(self.call.broker.shards().show_answered_records(partitions)).await
+    }
+
     async fn run(
         mut self,
         round: Round,
@@ -250,8 +261,11 @@ impl Fetch {
             min_one_batch: budget.asks_for_whole_batches(),
         };
 
-        let items = reading.iter().map(|one| (one.slot, item(one)));
-        let Ok(results) = self.read(&round, items.collect(), idle).await else {
+        let items: ReadItems = reading.iter().map(|one| (one.slot, item(one))).collect();
+        if self.show_answered_records(&items).await.is_err() {
+            return Answer::Close;
+        }
+        let Ok(results) = self.read(&round, items, idle).await else {
             return Answer::Close;
         };
 

@@ -162,7 +162,13 @@ async fn answer(
     questions: Vec<Question>,
 ) -> Answer {
     let any_replica = request.replica_id == DEBUGGER;
-    let Ok(found) = call.broker.shards().list_offsets(questions, any_replica).await else {
+    let shards = call.broker.shards();
+    let partitions = questions.iter().map(|(partition, ..)| partition.clone()).collect();
+    if shards.show_answered_records(partitions).await.is_err() {
+        return Answer::Close;
+    }
+
+    let Ok(found) = shards.list_offsets(questions, any_replica).await else {
         return Answer::Close;
     };
     let Some(found) = offload::run_deferred_searches(&call.broker, found).await else {

@@ -5,6 +5,7 @@ pub(super) mod fetch;
 pub(super) mod gaps;
 pub(super) mod list_offsets;
 pub(super) mod offset_for_leader_epoch;
+pub(super) mod pace;
 pub(super) mod produce;
 
 use broker_common::names::TopicPartition;

@@ -2,6 +2,7 @@
 //! request's frame until the log writes them. Mirrors kafka.server.KafkaApis.handleProduceRequest
 //! and ReplicaManager.appendRecords.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use broker_common::java_errors::explain;
@@ -11,7 +12,7 @@ use broker_storage::log::{AppendInfo, LogError};
 use broker_storage::metadata::{ClusterImage, is_internal};
 use broker_storage::metrics::ProduceOutcome;
 use broker_storage::shard::{
-    AppendCondition, AppendItem, Appended, PendingAppend, ShardGone, Submitted,
+    AppendCondition, AppendItem, Appended, PendingAppend, ShardGone, Submitted, Urgency,
 };
 use bytes::Bytes;
 use proto::kafka::messages::produce::{
@@ -106,6 +107,8 @@ fn append(call: Call, request: ProduceRequest) -> Handled {
         limit,
         response: ProduceResponse::default(),
         at: SmallVec::new(),
+        is_transactional: request.transactional_id.is_some(),
+        paced_bytes: None,
     };
     let transactional_id = request.transactional_id.clone();
     if !may_write_transactions(&produce.call, &request) {
@@ -165,10 +168,13 @@ fn may_write_transactions(call: &Call, request: &ProduceRequest) -> bool {
 }
 
 /// Gets records into the shards' queues.
-fn submit(produce: Produce, items: Vec<AppendItem>) -> Handled {
+fn submit(mut produce: Produce, items: Vec<AppendItem>) -> Handled {
     let commit_within = (produce.acks == ACKS_ALL).then_some(produce.limit);
     let burst = produce.call.peer.burst();
-    match produce.call.broker.shards().submit_append(items, Origin::Client, commit_within, burst) {
+    let urgency = produce.judge_urgency();
+    produce.call.peer.has_fetched.store(false, Ordering::Release);
+    let shards = produce.call.broker.shards();
+    match shards.submit_append(items, Origin::Client, commit_within, burst, urgency) {
         Ok(Submitted::Queued(pending)) if produce.acks != 0 => {
             Handled::Direct(Box::pin(produce.run(pending)))
         }
@@ -201,9 +207,27 @@ struct Produce {
     response: ProduceResponse,
     /// for each append
     at: SmallVec<[Place; 1]>,
+    is_transactional: bool,
+    /// The bytes with which the connection's pace counts this request, if it does.
+    paced_bytes: Option<usize>,
 }
 
 impl Produce {
+    /// Decides whether the records may wait for others to share their sync.
+    fn judge_urgency(&mut self) -> Urgency {
+        let broker = &self.call.broker;
+        if broker.shards().gather_interval().is_zero() || self.is_transactional {
+            return Urgency::Hurried;
+        }
+        if self.acks != ACKS_ALL {
+            return Urgency::Unhurried;
+        }
+
+        let bytes = self.at.iter().map(|place| place.bytes).sum();
+        self.paced_bytes = Some(bytes);
+        self.call.peer.pace.lock().on_request(bytes, broker.uptime_ms())
+    }
+
     /// The answer to a producer that may not write with its transactional id.
     fn refuse_all(mut self, request: &ProduceRequest) -> Answer {
         let partition = |data: &PartitionProduceData| PartitionProduceResponse {
@@ -353,6 +377,11 @@ impl Produce {
         let Ok(done) = pending.wait().await else {
             return Answer::Close;
         };
+
+        if let Some(bytes) = self.paced_bytes {
+            let interval_ms = self.call.broker.shards().gather_interval().as_millis() as u64;
+            self.call.peer.pace.lock().on_answer(bytes, self.call.broker.uptime_ms(), interval_ms);
+        }
 
         // the way over the shard was this broker's own work, the wait for others was not
         let waited = done.iter().map(|appended| appended.waited).max();

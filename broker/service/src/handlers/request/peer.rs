@@ -17,6 +17,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use crate::handlers::records::gaps::Gaps;
+use crate::handlers::records::pace::Pace;
 use crate::service::coordinators::share::ShareConnection;
 use crate::service::inquiry::clients::Senders;
 use crate::service::leadership::shared_lease::WatcherGuard;
@@ -43,6 +44,9 @@ pub struct Peer {
     /// counts the connection for the software that it has named, before or after its login
     pub(in crate::handlers) software_count: Arc<OnceLock<Option<SoftwareCount>>>,
     pub(in crate::handlers) gaps: Gaps,
+    pub(in crate::handlers) pace: Mutex<Pace>,
+    /// It is set by a consumer's fetch, and cleared by a produce request.
+    pub(in crate::handlers) has_fetched: AtomicBool,
     /// It is set while the connection begins produce requests that have arrived together.
     burst: Mutex<Option<Burst>>,
     /// set if another broker watches this one over the connection
@@ -72,6 +76,8 @@ impl Peer {
             spent_ns: AtomicU64::new(0),
             software_count: Arc::default(),
             gaps: Gaps::default(),
+            pace: Mutex::default(),
+            has_fetched: AtomicBool::new(false),
             burst: Mutex::default(),
             watcher: OnceLock::new(),
             share_connection: OnceLock::new(),

@@ -25,7 +25,7 @@ pub(crate) const ALL_FILES: [&str; 5] =
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
 /// The boot in which the logs were last known whole: ours alone, and no file that Java looks at.
 const BOOT: &str = ".boot-id";
-/// An empty file that no other program removes. It shows that a log without a note of synced records has not earned one.
+/// An empty file for a return to 1.6.0. Without it, that release counts each log as synced if its keys say so.
 const SYNC_NOTES: &str = "sync-notes";
 pub(in crate::log) const PARTITION_METADATA: &str = "partition.metadata";
 
@@ -94,7 +94,6 @@ pub(crate) fn forget_boot(dir: &Path) -> io::Result<()> {
 
 /// Whether a broker that notes its synced logs has run in this log directory.
 pub(crate) fn has_sync_notes(dir: &Path) -> bool {
-    // If that is unknown, a log needs its note.
     dir.join(SYNC_NOTES).try_exists().unwrap_or(true)
 }
 

@@ -37,7 +37,7 @@ use write_back::WRITE_BACK_BYTES;
 pub(in crate::log) use attributes::{
     END_NOTE, attribute, numbers, remove_attribute, set_attribute, set_numbers,
 };
-pub(in crate::log) use unsynced::UnsyncedFile;
+pub(in crate::log) use unsynced::{UnsyncedFile, as_failed_sync};
 pub use write_back::WriteBack;
 
 /// Whether a read may wait for the disk.

@@ -10,7 +10,7 @@
 //! | `missed-from-N` | when the file is created | The follower does not append the batches. |
 //! | `purged-below-N` | by the next flush or compaction, or before a hold is given up | After a restart, an older copy of a follower may stay unnoticed. |
 //! | `unconfirmed-from-N` | by the restore, and after the removal | The replica neither leads nor fetches. |
-//! | `*.synced.deleted` | by the next flush, and after the removal | After a power cut, an election waits longer. A failed removal stops the log. |
+//! | `*.durable.deleted` | by the next flush, and after the removal | After a power cut, an election waits longer. A failed removal stops the log. |
 
 use std::io;
 use std::ops::Range;
@@ -21,7 +21,13 @@ use broker_common::names::UNCONFIRMED_FROM;
 use super::file;
 
 /// The name of [`Marker::Synced`]. Other programs take it for the file of a deleted segment.
-pub(in crate::log) const SYNC_NOTE: &str = "00000000000000000000.synced.deleted";
+const SYNC_NOTE: &str = "00000000000000000000.durable.deleted";
+/// The name of [`Marker::SyncedWithoutJournal`].
+const FORMER_SYNC_NOTE: &str = "00000000000000000000.synced.deleted";
+
+pub(in crate::log) fn is_sync_note(name: &str) -> bool {
+    [SYNC_NOTE, FORMER_SYNC_NOTE].contains(&name)
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::log) enum Marker {
@@ -43,6 +49,8 @@ pub(in crate::log) enum Marker {
     UnconfirmedFrom(i64),
     /// The log has been whole, and has synced each write since.
     Synced,
+    /// Version 1.6.0 has written this marker, which counts as [`Self::Synced`]. That version trusts it and knows no journal.
+    SyncedWithoutJournal,
 }
 
 impl Marker {
@@ -52,8 +60,10 @@ impl Marker {
     }
 
     fn parse(name: &str) -> Option<Self> {
-        if name == SYNC_NOTE {
-            return Some(Self::Synced);
+        match name {
+            SYNC_NOTE => return Some(Self::Synced),
+            FORMER_SYNC_NOTE => return Some(Self::SyncedWithoutJournal),
+            _ => {}
         }
 
         let (kind, numbers) = name.split_at(name.find(|one: char| one.is_ascii_digit())?);
@@ -87,6 +97,7 @@ impl Marker {
             Self::Unread(Range { start, end }) => format!("unread-offsets-{start}-{end}"),
             Self::Unindexed(Range { start, end }) => format!("unindexed-offsets-{start}-{end}"),
             Self::Synced => SYNC_NOTE.to_owned(),
+            Self::SyncedWithoutJournal => FORMER_SYNC_NOTE.to_owned(),
         })
     }
 }
@@ -113,7 +124,8 @@ pub(in crate::log) fn replace(
         Marker::LogStart(_)
         | Marker::DamagedSegment(_)
         | Marker::PurgedBelow(_)
-        | Marker::Synced => false,
+        | Marker::Synced
+        | Marker::SyncedWithoutJournal => false,
         Marker::SharedStart(_) => !is_renamed,
         Marker::Unread(_)
         | Marker::Unindexed(_)

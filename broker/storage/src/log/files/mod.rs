@@ -7,6 +7,7 @@ pub(super) mod decompression_memory;
 pub(super) mod error;
 pub mod file;
 pub(super) mod hints;
+pub(super) mod journal;
 pub(super) mod markers;
 pub(super) mod missing;
 pub(crate) mod ops;

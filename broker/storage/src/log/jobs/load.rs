@@ -192,7 +192,7 @@ pub fn open_log_observed(
     let mut log = Log::new(loader.state, loader.recovery_point, loader.resume, now_ms);
     log.note_lost_at_load(loader.has_lost_at_load);
     log.find_unconfirmed(&markers);
-    log.find_sync_note(&markers);
+    log.find_sync_note(&markers)?;
     Ok(log)
 }
 

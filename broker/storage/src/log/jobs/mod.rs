@@ -2,6 +2,7 @@
 
 pub(super) mod cleaner;
 pub(super) mod follow_start;
+pub(super) mod journal;
 pub(super) mod limit;
 pub(super) mod load;
 mod recover;

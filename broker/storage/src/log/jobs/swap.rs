@@ -7,7 +7,7 @@ use broker_common::set_aside::DAMAGED;
 
 use crate::log::files::checkpoint::PARTITION_METADATA;
 use crate::log::files::file::{self, Disk};
-use crate::log::files::markers::SYNC_NOTE;
+use crate::log::files::markers::is_sync_note;
 use crate::log::segment::damaged_path;
 use crate::log::segment::names::base_offset_of;
 use crate::log::segment::scan::{ScanError, Scanner};
@@ -21,7 +21,7 @@ fn with_suffix_removed(path: &Path, suffix: &str) -> PathBuf {
 /// Whether a broker gives this name to a file of a segment, or to a temporary file in the folder of a log.
 fn is_own(name: &str) -> bool {
     let whole_files = [epoch::FILE, PARTITION_METADATA];
-    name.find('.') == Some(20) && base_offset_of(name).is_some() && name != SYNC_NOTE
+    name.find('.') == Some(20) && base_offset_of(name).is_some() && !is_sync_note(name)
         || name.strip_suffix(".tmp").is_some_and(|stem| whole_files.contains(&stem))
 }
 
@@ -96,7 +96,7 @@ fn remove_replaced_segments(dir: &Path, names: &[String], swap_bases: &[i64]) ->
     }
 
     let stays =
-        |name: &str| name.ends_with(".swap") || name.ends_with(DAMAGED) || name == SYNC_NOTE;
+        |name: &str| name.ends_with(".swap") || name.ends_with(DAMAGED) || is_sync_note(name);
     for name in names.iter().filter(|name| !stays(name)) {
         let Some(base) = base_offset_of(name).filter(|base| (*first..end).contains(base)) else {
             continue;

@@ -317,7 +317,7 @@ impl Log {
 
     /// Returns whether `flush.messages` asks for a sync before the records below `end` are acknowledged. The owner runs it.
     pub fn needs_sync_before(&self, end: i64) -> bool {
-        end - self.recovery_point >= self.state.config.flush_messages
+        end - self.durable_end() >= self.state.config.flush_messages
     }
 
     pub(crate) fn knows_producer(&self, id: i64) -> bool {

@@ -3,13 +3,15 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use proto_runtime::metrics::Latency;
 
 use super::Log;
+use super::tail::{Tail, TailPoint};
 use crate::log::files::error::LogError;
 use crate::log::files::file::{self, UnsyncedFile, WriteBack};
+use crate::log::files::journal::note::JournalNote;
 use crate::log::files::ops;
 use crate::log::segment::Segment;
 use crate::log::state::epoch::EpochWrite;
@@ -25,8 +27,14 @@ pub struct FlushJob {
     pub(in crate::log) paths: Vec<PathBuf>,
     /// only when files came or went since it was last synced
     pub(in crate::log) dir: Option<PathBuf>,
+    /// The log directory, if the name of the log's folder needs a sync.
+    log_dir: Option<PathBuf>,
+    /// The journal notes of closed segments in `dir`. The job releases them.
+    notes: Vec<JournalNote>,
+    /// Set if the job has nothing but these bytes of the active segment, so that the journal can take them.
+    pub(in crate::log) tail: Option<Tail>,
     pub(in crate::log) ticket: FlushTicket,
-    pub(super) times: Option<Arc<Latency>>,
+    times: Option<Arc<Latency>>,
 }
 
 impl FlushJob {
@@ -36,8 +44,29 @@ impl FlushJob {
 
     /// Adds the log's folder, and its name in the log directory.
     pub(crate) fn with_folder(mut self, folder: &Path) -> Self {
-        self.paths.extend(folder.ancestors().take(2).map(Path::to_owned));
+        self.dir = Some(folder.to_owned());
+        self.log_dir = folder.parent().map(Path::to_owned);
         self
+    }
+
+    /// Returns the token and the bytes of the job's tail, if it has one.
+    pub(crate) fn tail_size(&self) -> Option<(u64, u64)> {
+        self.tail.as_ref().map(|tail| (tail.token, tail.len()))
+    }
+
+    /// Returns the file of a tail.
+    pub(in crate::log) fn active_segment(&self) -> &UnsyncedFile {
+        &self.files[self.files.len() - 1]
+    }
+
+    pub(in crate::log) fn start_write_back(&self) {
+        self.files.iter().for_each(UnsyncedFile::start_write_back);
+    }
+
+    pub(in crate::log) fn record_time(&self, time: Duration) {
+        if let Some(times) = &self.times {
+            times.record(time);
+        }
     }
 
     /// Blocks until all of it is on stable storage. Never to be retried when it failed.
@@ -45,9 +74,7 @@ impl FlushJob {
     pub fn run(&self) -> io::Result<()> {
         let begun = Instant::now();
         self.sync_files()?;
-        if let Some(times) = &self.times {
-            times.record(begun.elapsed());
-        }
+        self.record_time(begun.elapsed());
         Ok(())
     }
 
@@ -57,13 +84,18 @@ impl FlushJob {
             for opened in self.paths.iter().filter_map(|path| ops::open(path).ok()) {
                 WriteBack::last_piece(Arc::new(opened)).start();
             }
-            self.files.iter().for_each(UnsyncedFile::start_write_back);
+            self.start_write_back();
         }
 
         self.files.iter().try_for_each(UnsyncedFile::sync)?;
         self.epochs.as_ref().map_or(Ok(()), EpochWrite::run)?;
         self.paths.iter().try_for_each(|path| file::sync_path(path))?;
-        self.dir.as_deref().map_or(Ok(()), file::sync_dir)
+
+        if let Some(dir) = &self.dir {
+            self.notes.iter().try_for_each(|note| note.release(dir))?;
+            file::sync_dir(dir)?;
+        }
+        self.log_dir.as_deref().map_or(Ok(()), file::sync_dir)
     }
 }
 
@@ -72,6 +104,12 @@ impl FlushJob {
 pub struct FlushTicket {
     pub(super) lineage: Lineage,
     up_to: i64,
+    /// The job has released the journal notes below this offset.
+    notes_end: i64,
+    /// The next tail may begin here.
+    pub(super) tail_end: Option<TailPoint>,
+    /// The job has synced only records, and perhaps only in the journal.
+    pub(super) is_tail: bool,
     pub(in crate::log) resume_point: Option<Arc<PendingPoint>>,
 }
 
@@ -108,24 +146,51 @@ impl Log {
         // The active segment's indexes are rebuilt after a crash, so its data is enough.
         files.push(self.state.segments.active_mut().data_to_sync()?);
 
-        let ticket = self.flush_ticket(self.state.log_end);
         if self.state.segments.take_dir_changed() {
             self.dir_sync_end = self.state.log_end;
         }
 
-        let dir = (self.recovery_point < self.dir_sync_end).then(|| self.state.dir.clone());
-        Ok(FlushJob {
-            files,
-            epochs: self.state.epoch_file.to_write(&self.state.epochs),
-            paths: Vec::new(),
-            dir,
-            ticket,
-            times: self.flush_times.clone(),
-        })
+        let mut job = self.plan_files(files, self.state.log_end);
+        if self.recovery_point < self.dir_sync_end {
+            job.dir = Some(self.state.dir.clone());
+        }
+        Ok(job)
     }
 
-    pub(super) fn flush_ticket(&self, up_to: i64) -> FlushTicket {
-        FlushTicket { lineage: self.state.segments.lineage(), up_to, resume_point: None }
+    /// Returns the job that syncs these files and the leader epochs. It also releases the journal notes of the closed segments.
+    pub(super) fn plan_files(&self, files: Vec<UnsyncedFile>, up_to: i64) -> FlushJob {
+        let mut job = self.new_flush_job(files, up_to);
+        job.epochs = self.state.epoch_file.to_write(&self.state.epochs);
+
+        job.ticket.notes_end = self.state.segments.active().base_offset;
+        job.notes = self.state.segments.notes_below(job.ticket.notes_end).to_vec();
+        if !job.notes.is_empty() {
+            job.dir = Some(self.state.dir.clone());
+        }
+        job
+    }
+
+    /// Returns the job that syncs only these files.
+    pub(super) fn new_flush_job(&self, files: Vec<UnsyncedFile>, up_to: i64) -> FlushJob {
+        let ticket = FlushTicket {
+            lineage: self.state.segments.lineage(),
+            up_to,
+            notes_end: 0,
+            tail_end: None,
+            is_tail: false,
+            resume_point: None,
+        };
+        FlushJob {
+            files,
+            epochs: None,
+            paths: Vec::new(),
+            dir: None,
+            log_dir: None,
+            notes: Vec::new(),
+            tail: None,
+            ticket,
+            times: self.flush_times.clone(),
+        }
     }
 
     /// A flush job ended. After a failure the log takes no append: what the disk holds is unknown.
@@ -148,8 +213,14 @@ impl Log {
         if ticket.lineage != self.state.segments.lineage() {
             return Ok(());
         }
+        self.durable.advance(ticket.up_to, ticket.tail_end);
+        if ticket.is_tail {
+            return Ok(());
+        }
+
         self.recovery_point = self.recovery_point.max(ticket.up_to);
         self.last_flush_ms = now_ms;
+        self.state.segments.on_notes_released(ticket.notes_end);
 
         let Some(point) = ticket.resume_point else { return Ok(()) };
         let stored = self.store_resume_point(ticket.up_to, &point);
@@ -212,6 +283,10 @@ impl Log {
         }
         self.state.segments.range_mut(..).for_each(Segment::close_handles);
         self.state.epoch_file.write(&self.state.epochs)?;
+
+        let notes = self.state.segments.notes_below(i64::MAX);
+        notes.iter().try_for_each(|note| note.remove(&self.state.dir))?;
+        self.state.segments.on_notes_released(i64::MAX);
         file::sync_dir(&self.state.dir)
     }
 }

@@ -17,6 +17,7 @@ impl Log {
             self.state.name,
             self.state.start
         );
+        debug_assert!(self.durable.end <= self.state.log_end, "{}", self.state.name);
         debug_assert!(!self.state.segments.is_empty(), "{}: no segment", self.state.name);
     }
 

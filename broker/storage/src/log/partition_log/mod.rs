@@ -25,6 +25,7 @@ pub(super) mod set_aside;
 mod sole_isr;
 mod start;
 mod sync_note;
+pub(super) mod tail;
 pub(super) mod truncate;
 
 use std::io;
@@ -51,6 +52,7 @@ use restored::Unconfirmed;
 use set_aside::SetAsideState;
 use sole_isr::SoleIsr;
 use sync_note::SyncNote;
+use tail::Durable;
 
 /// The offsets of a partition that others ask for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -68,6 +70,7 @@ pub struct Log {
     high_watermark: i64,
     /// everything below is on stable storage
     recovery_point: i64,
+    durable: Durable,
     resume: Resume,
     poisoned: bool,
     free_space: FreeSpace,
@@ -107,6 +110,7 @@ impl Log {
             free_space: FreeSpace { written_end: state.log_end, ..FreeSpace::default() },
             state,
             recovery_point,
+            durable: Durable::default(),
             resume,
             poisoned: false,
             set_aside: SetAsideState::default(),
@@ -384,15 +388,10 @@ impl Log {
         self.state.producers.set_map_end_offset(base);
 
         let snapshot = self.state.producers.take_snapshot()?;
-        let ticket = self.flush_ticket(base);
-        self.flush_jobs.push(FlushJob {
-            files,
-            epochs: self.state.epoch_file.to_write(&self.state.epochs),
-            paths: Vec::from_iter(snapshot),
-            dir: Some(self.state.dir.clone()),
-            ticket,
-            times: self.flush_times.clone(),
-        });
+        let mut job = self.plan_files(files, base);
+        job.paths.extend(snapshot);
+        job.dir = Some(self.state.dir.clone());
+        self.flush_jobs.push(job);
 
         tracing::info!("[{}] Rolled new log segment at offset {base}", self.state.name);
         Ok(())

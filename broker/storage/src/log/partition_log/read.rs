@@ -76,6 +76,8 @@ pub struct ReadPlan {
     /// Users have asked to delete the records below this offset.
     pub requested_start: i64,
     pub deletions: DeletionNotes,
+    /// For a follower of a leader that gathers: whether a client waits for one of these records.
+    pub is_hurried: Option<bool>,
     pub offsets: Offsets,
 }
 
@@ -140,6 +142,7 @@ impl Log {
             zstd: self.state.config.compression == Some(Compression::Zstd),
             diverging: None,
             nearest: None,
+            is_hurried: None,
             requested_start: self.state.start.requested(),
             deletions: DeletionNotes {
                 are_held: false,

@@ -6,6 +6,8 @@
 //! The file is named like one of a deleted segment. Apache's broker and earlier releases remove such files when they load a log,
 //! so their runs end the note before they acknowledge anything. A field in a checkpoint would outlast the beginning of such a run.
 
+use std::io;
+
 use super::Log;
 use crate::log::files::error::LogError;
 use crate::log::files::file;
@@ -22,8 +24,6 @@ pub(super) struct SyncNote {
 enum NoteState {
     #[default]
     Absent,
-    /// The log directories have never had notes, so only the keys tell how the log was written.
-    Unknown,
     /// The file is created once the log is synced up to this offset.
     DueAt(i64),
     Present,
@@ -31,17 +31,23 @@ enum NoteState {
 
 impl Log {
     /// Looks for the note among the markers of the log's folder.
-    pub(in crate::log) fn find_sync_note(&mut self, markers: &[Marker]) {
-        if markers.contains(&Marker::Synced) {
+    pub(in crate::log) fn find_sync_note(&mut self, markers: &[Marker]) -> io::Result<()> {
+        // The folder is synced before the journal gets an entry of this log, so no former release finds its note after that.
+        let has_former = markers.contains(&Marker::SyncedWithoutJournal);
+        if has_former {
+            let former = Some(Marker::SyncedWithoutJournal);
+            match markers::replace(&self.state.dir, former.clone(), Some(Marker::Synced)) {
+                Err(error) if file::is_full(&error) => {
+                    return markers::replace(&self.state.dir, former, None);
+                }
+                renamed => renamed?,
+            }
+        }
+
+        if has_former || markers.contains(&Marker::Synced) {
             self.sync_note.state = NoteState::Present;
         }
-    }
-
-    /// Records that no earlier run would have left a note.
-    pub(crate) fn excuse_sync_note(&mut self) {
-        if self.sync_note.state == NoteState::Absent {
-            self.sync_note.state = NoteState::Unknown;
-        }
+        Ok(())
     }
 
     /// Records that the log has all committed records.
@@ -51,16 +57,21 @@ impl Log {
 
     /// Whether a log that syncs each write now has done so before the last power cut too.
     pub(crate) fn counts_as_synced(&self) -> bool {
-        matches!(self.sync_note.state, NoteState::Present | NoteState::Unknown)
+        self.sync_note.state == NoteState::Present && !self.may_lack_records()
+    }
+
+    /// Whether the load has lost records that the log has not fetched again.
+    fn may_lack_records(&self) -> bool {
+        self.has_lost_at_load && !self.sync_note.was_whole
     }
 
     /// Creates or removes the note. To be called after each operation, before its records are acknowledged.
     pub(crate) fn update_sync_note(&mut self, syncs_each_write: bool) -> Result<(), LogError> {
-        if !syncs_each_write {
+        if !syncs_each_write || self.may_lack_records() {
             return self.remove_sync_note();
         }
 
-        let is_missing = matches!(self.sync_note.state, NoteState::Absent | NoteState::Unknown);
+        let is_missing = self.sync_note.state == NoteState::Absent;
         if is_missing && self.sync_note.was_whole && !self.is_disk_full() {
             // An idle log may have records from before the key, and no append would sync them.
             let job = self.flush_job()?;
@@ -69,7 +80,7 @@ impl Log {
         }
 
         let NoteState::DueAt(end) = self.sync_note.state else { return Ok(()) };
-        if self.recovery_point < end.min(self.state.log_end) {
+        if self.durable_end() < end.min(self.state.log_end) {
             return Ok(());
         }
 

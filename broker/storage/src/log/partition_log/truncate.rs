@@ -91,6 +91,7 @@ impl Log {
 
         self.state.log_end = offset;
         self.recovery_point = self.recovery_point.min(offset);
+        self.durable.end = self.durable.end.min(offset);
         self.flush_asked = self.flush_asked.min(offset);
         self.state.start.on_truncated(offset);
         self.retry_repairs();
@@ -182,6 +183,7 @@ impl Log {
         self.state.log_end = offset;
         self.free_space.written_end = offset;
         self.recovery_point = self.recovery_point.min(offset);
+        self.durable.end = self.durable.end.min(offset);
         self.flush_asked = self.flush_asked.min(offset);
         self.high_watermark = offset;
         self.state.epochs.clear();

@@ -3,6 +3,7 @@
 //! - The base offsets rise, and the last segment is the active one. Only a start, which takes segments out to recover them, sees none.
 //! - A segment leaves by a rename of its files, together with its marker of damage and its producer snapshot.
 //! - Each truncation changes the [`Lineage`], which voids the work that other threads have begun.
+//! - A segment loses its journal note before it changes other than by an append (`log/files/journal/`).
 
 use std::collections::{VecDeque, vec_deque};
 use std::io;
@@ -13,8 +14,10 @@ use std::sync::Arc;
 use super::cut::Prepared;
 use super::producer::ProducerState;
 use crate::log::files::file::{self, UnsyncedFile};
+use crate::log::files::journal::note::JournalNote;
 use crate::log::segment::Segment;
 use crate::log::segment::names::name_as_swaps;
+use crate::mutants::{self, Mutant};
 
 /// The identity of an open log and its number of truncations. The result of background work is valid only while both are unchanged.
 #[derive(Debug, Clone, Default)]
@@ -67,6 +70,8 @@ pub(in crate::log) struct Segments {
     /// The files that were renamed to `.deleted`.
     files_to_delete: Vec<PathBuf>,
     lineage: Lineage,
+    /// The notes that may be on the disk, oldest first. A closed segment has one only until the flush after its roll.
+    notes: Vec<JournalNote>,
 }
 
 /// Other code reads the list as it likes, but can change only single segments.
@@ -100,6 +105,7 @@ impl Segments {
             dir_changed: true,
             files_to_delete: Vec::new(),
             lineage: Lineage::default(),
+            notes: Vec::new(),
         }
     }
 
@@ -205,8 +211,7 @@ impl Segments {
         aside: Option<&Prepared>,
         producers: &mut ProducerState,
     ) -> io::Result<()> {
-        self.lineage.truncations += 1;
-        self.dir_changed = true;
+        self.begin_truncation()?;
 
         let kept = self.index_of(offset).unwrap_or(0) + 1;
         for segment in self.list.split_off(kept).into_iter().rev() {
@@ -223,14 +228,22 @@ impl Segments {
         aside: Option<&Prepared>,
         is_newest_first: bool,
     ) -> io::Result<()> {
-        self.lineage.truncations += 1;
-        self.dir_changed = true;
+        self.begin_truncation()?;
 
         let mut removed = Vec::from(std::mem::take(&mut self.list));
         if is_newest_first {
             removed.reverse();
         }
         removed.into_iter().try_for_each(|segment| self.retire(segment, aside))
+    }
+
+    fn begin_truncation(&mut self) -> io::Result<()> {
+        self.lineage.truncations += 1;
+        self.dir_changed = true;
+        if mutants::is_active(Mutant::TruncateWithJournalNote) {
+            self.notes.clear();
+        }
+        self.release_notes_below(i64::MAX)
     }
 
     /// Replaces the closed segments with these indexes. A crash between two steps leaves the old segments or the new ones, because
@@ -243,6 +256,10 @@ impl Segments {
         producers: &mut ProducerState,
     ) -> io::Result<()> {
         debug_assert!(replaced.end <= self.active_index(), "the active segment stays");
+
+        if !mutants::is_active(Mutant::ReplaceWithJournalNote) {
+            self.release_notes_below(self.list[replaced.end].base_offset)?;
+        }
 
         self.dir_changed = true;
         let dir = self.active().dir();
@@ -295,6 +312,50 @@ impl Segments {
 
     pub(in crate::log) fn take_dir_changed(&mut self) -> bool {
         std::mem::take(&mut self.dir_changed)
+    }
+
+    pub(in crate::log) fn has_dir_changed(&self) -> bool {
+        self.dir_changed
+    }
+
+    pub(in crate::log) fn active_note(&self) -> Option<JournalNote> {
+        self.notes.last().copied().filter(|note| note.base_offset == self.active().base_offset)
+    }
+
+    /// Returns the journal note of the active segment, which it creates if there is none.
+    pub(in crate::log) fn ensure_active_note(&mut self) -> io::Result<JournalNote> {
+        if let Some(note) = self.active_note() {
+            return Ok(note);
+        }
+
+        let note = JournalNote::create(self.active().dir(), self.active().base_offset)?;
+        self.notes.push(note);
+        self.dir_changed = true;
+        Ok(note)
+    }
+
+    /// Returns the journal notes of the segments that begin below an offset.
+    pub(in crate::log) fn notes_below(&self, offset: i64) -> &[JournalNote] {
+        &self.notes[..self.notes.partition_point(|note| note.base_offset < offset)]
+    }
+
+    /// Makes the journal forget the segments that begin below an offset. Waits for the disk if one of them has a note.
+    pub(in crate::log) fn release_notes_below(&mut self, offset: i64) -> io::Result<()> {
+        let notes = self.notes_below(offset);
+        if notes.is_empty() {
+            return Ok(());
+        }
+
+        let dir = self.active().dir();
+        notes.iter().try_for_each(|note| note.release(dir))?;
+        file::sync_dir(dir)?;
+        self.on_notes_released(offset);
+        Ok(())
+    }
+
+    /// Records that the segments below an offset have durably lost their notes.
+    pub(in crate::log) fn on_notes_released(&mut self, offset: i64) {
+        self.notes.retain(|note| note.base_offset >= offset);
     }
 
     /// Updates all paths after the log's folder was renamed to `dir`.

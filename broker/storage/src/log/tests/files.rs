@@ -98,7 +98,7 @@ fn whether_a_log_has_everything_after_a_power_cut() {
 #[test]
 fn log_counts_as_synced_once_it_was_whole_and_synced_under_a_key() {
     let (dir, mut log) = fresh(config());
-    let is_noted = || dir.path().join("00000000000000000000.synced.deleted").exists();
+    let is_noted = || dir.path().join("00000000000000000000.durable.deleted").exists();
     append(&mut log, &[vec![1]], NOW);
     log.flush(NOW).unwrap();
     log.update_sync_note(true).unwrap();
@@ -126,14 +126,16 @@ fn log_counts_as_synced_once_it_was_whole_and_synced_under_a_key() {
 }
 
 #[test]
-fn excuse_for_a_missing_sync_note_ends_without_a_key() {
-    let (_dir, mut log) = fresh(config());
-    log.excuse_sync_note();
-    log.update_sync_note(true).unwrap();
-    assert!(log.counts_as_synced());
+fn note_of_the_former_release_counts_and_is_renamed() {
+    let (dir, log) = fresh(config());
+    drop(log);
+    let former = dir.path().join("00000000000000000000.synced.deleted");
+    file::write_plain(&former, b"").unwrap();
 
-    log.update_sync_note(false).unwrap();
-    log.update_sync_note(true).unwrap();
+    let mut log = open_log(dir.path(), options(config())).unwrap();
+    assert!(log.counts_as_synced() && !former.exists());
+
+    log.note_lost_at_load(true);
     assert!(!log.counts_as_synced());
 }
 

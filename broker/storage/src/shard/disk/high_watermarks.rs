@@ -18,7 +18,7 @@
 //!   too.
 //! - The file is replaced as in Java if a partition was added or removed, if a value fell below the file's, if more than 1,200
 //!   logs have changed, or if a note cannot be written. Otherwise it is replaced after 10 minutes, and at a stop.
-//! - The broker writes no notes with `log.flush.before.ack`, or if `replica.high.watermark.checkpoint.interval.ms` is set.
+//! - The broker writes no notes if `replica.high.watermark.checkpoint.interval.ms` is set.
 //! - Rejected: only a longer interval. It weakens the first four rows.
 //! - Rejected: writing the file in place. A power cut can tear it, and its inode adds a block to each commit of the journal.
 

@@ -12,3 +12,4 @@ pub(super) mod resume_points;
 pub(super) mod retirement;
 pub(super) mod space;
 mod sync;
+pub(super) mod syncer;

@@ -1,59 +1,110 @@
 //! The syncs that `log.flush.before.ack` and `flush.messages` ask for. None of them runs on a shard's thread.
 //!
 //! A leader counts its own records once they are synced, and a follower fetches on from where it has synced, so both hold the
-//! high watermark back. With `flush.messages`, an append with acks=1 waits too. While a partition is synced its next appends
-//! gather, and the next sync serves them all.
+//! high watermark back. With `flush.messages`, an append with acks=1 waits too. While a log directory is synced, the next
+//! appends of all its partitions collect in its queue (`shard/shared/sync_queue.rs`), and the next sync serves them all.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use broker_common::names::TopicPartition;
-use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
+use tokio::sync::oneshot;
 
-use crate::log::LogError;
+use crate::log::{FlushTicket, LogError};
+use crate::shard::partition::Partition;
 use crate::shard::serve::shards::Shards;
-use crate::shard::shared::requests::ShardGone;
+use crate::shard::shared::requests::{ShardGone, not_here_error};
+use crate::shard::shared::sync_queue::{SyncQueue, SyncTask};
+
+/// A question about offsets waits this long for a disk that stalls, and then gets the offsets that are durable.
+const MAX_VISIBILITY_WAIT: Duration = Duration::from_secs(10);
+
+/// Queues the tasks of each log directory together.
+fn submit_by_dir(mut tasks: Vec<(Arc<SyncQueue>, SyncTask)>, due: Instant) {
+    while let Some((queue, _)) = tasks.first() {
+        let queue = queue.clone();
+        let own = tasks.extract_if(.., |(other, _)| Arc::ptr_eq(other, &queue));
+        // A closed queue takes none of them, and they must still leave the list.
+        let own: Vec<SyncTask> = own.map(|(_, task)| task).collect();
+        queue.submit_all(own, due);
+    }
+}
 
 impl Shards {
-    /// Flushes these logs concurrently, and returns a result for each.
+    /// Makes the records of these logs durable, and returns a result for each. The syncs begin after `delay` at the latest.
     pub async fn sync(
         &self,
         partitions: Vec<TopicPartition>,
+        delay: Duration,
     ) -> Result<Vec<Result<(), LogError>>, ShardGone> {
+        let due = Instant::now() + delay;
         let items = partitions.iter().map(|name| (name.clone(), ())).collect();
-        let jobs = self.run_on_each(items, |partition, ()| partition.log.flush_job());
-        // the system writes those of several files together
-        let runs = jobs.await?.into_iter().map(async |job| {
-            let Some(job) = job? else { return Ok(None) };
-            let ticket = job.ticket();
-            let run = tokio::task::spawn_blocking(move || job.run());
-            let result = run.await.unwrap_or_else(|e| Err(std::io::Error::other(e)));
-            Ok(Some((ticket, result)))
-        });
+        let plan = |hosted: &mut Partition, ()| {
+            let queue = hosted.sync_queue().cloned().ok_or_else(|| not_here_error(&hosted.name))?;
+            Ok(hosted.sync_job()?.map(|job| (queue, job)))
+        };
+        let planned = self.run_on_each(items, plan).await?;
 
-        let runs: Vec<Result<_, LogError>> = join_bounded(runs.collect()).await;
+        let mut results = Vec::with_capacity(planned.len());
+        let mut tasks = Vec::new();
+        let mut answers = Vec::new();
+        for (index, (partition, planned)) in partitions.into_iter().zip(planned).enumerate() {
+            let Ok(Some((queue, job))) = planned else {
+                results.push(planned.map(drop));
+                continue;
+            };
 
-        // Each flush is reported to its log. That log's answer then replaces the preliminary `Ok`.
-        let mut synced = Vec::new();
-        let mut places = Vec::new();
-        let mut items = Vec::new();
-        for (at, (partition, run)) in partitions.into_iter().zip(runs).enumerate() {
-            match run {
-                Ok(Some(flush)) => {
-                    places.push(at);
-                    items.push((partition, flush));
-                    synced.push(Ok(()));
-                }
-                Ok(None) => synced.push(Ok(())),
-                Err(error) => synced.push(Err(error)),
-            }
+            let (reply, answer) = oneshot::channel::<(FlushTicket, io::Result<()>)>();
+            let done = Box::new(move |ticket, result| drop(reply.send((ticket, result))));
+            tasks.push((queue, SyncTask { job, done }));
+            answers.push((index, partition, answer));
+            results.push(Ok(()));
+        }
+        submit_by_dir(tasks, due);
+
+        // Each sync is reported to its log. That log's answer then replaces the preliminary `Ok`.
+        let mut indexes = Vec::with_capacity(answers.len());
+        let mut ended = Vec::with_capacity(answers.len());
+        for (index, partition, answer) in answers {
+            indexes.push(index);
+            ended.push((partition, answer.await.map_err(|_| ShardGone)?));
         }
 
-        let reported = self.run_on_each(items, |partition, (ticket, result)| {
-            partition.log.on_flush_done(ticket, result, now_ms())
+        let reported = self.run_on_each(ended, |hosted, (ticket, result)| {
+            hosted.log.on_flush_done(ticket, result, now_ms())?;
+            hosted.raise_high_watermark();
+            Ok(())
         });
-        for (at, reported) in places.into_iter().zip(reported.await?) {
-            synced[at] = reported;
+        for (index, reported) in indexes.into_iter().zip(reported.await?) {
+            results[index] = reported;
         }
-        Ok(synced)
+        Ok(results)
+    }
+
+    /// Waits until readers see the records that these partitions have answered with `acks=1`, if they have no other replica. With
+    /// Apache's broker, a client that writes there and then asks for the end finds its record.
+    pub async fn show_answered_records(
+        &self,
+        mut partitions: Vec<TopicPartition>,
+    ) -> Result<(), ShardGone> {
+        if !self.context.syncs_first {
+            return Ok(());
+        }
+
+        let mut hidden =
+            self.inspect_each(&partitions, Partition::hides_answered_records).await?.into_iter();
+        partitions.retain(|_| hidden.next() == Some(Some(true)));
+        if partitions.is_empty() {
+            return Ok(());
+        }
+
+        // The sync has a task of its own, so that its log learns of a failure even after the wait has ended.
+        let shards = self.clone();
+        let sync = tokio::spawn(async move { shards.sync(partitions, Duration::ZERO).await });
+        let _ = tokio::time::timeout(MAX_VISIBILITY_WAIT, sync).await;
+        Ok(())
     }
 }
 

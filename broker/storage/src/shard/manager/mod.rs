@@ -24,6 +24,7 @@ use super::disk::flusher;
 use super::disk::moves::Moves;
 use super::disk::removal::Removals;
 use super::disk::space::SpaceWatch;
+use super::disk::syncer::Syncers;
 use super::serve::command::Command;
 use super::serve::shards::Shards;
 use super::serve::state::Worker;
@@ -39,7 +40,7 @@ use super::startup::load::load_all;
 use super::startup::recovery;
 use super::upkeep::control::{run_control_loop, spawn_follower_checks};
 use super::worker::runner;
-use crate::log::{LoadOptions, LogConfig, LogError, checkpoint, file};
+use crate::log::{LoadOptions, LogConfig, LogError, checkpoint, file, remove_journal};
 use crate::threads::{Purpose, Threads};
 
 /// Commands that may wait in a shard's queue.
@@ -89,6 +90,7 @@ pub struct LogManager {
     pub(super) events: mpsc::Sender<Event>,
     control: Option<JoinHandle<()>>,
     flusher: Option<JoinHandle<()>>,
+    syncers: Syncers,
 }
 
 impl LogManager {
@@ -105,12 +107,14 @@ impl LogManager {
         let (flushes, flusher) = flusher::start()?;
         let flush_times = Arc::<Latency>::default();
         let throttles = Throttles::new(settings.replication_window, settings.log_dirs_window);
-        let context = Arc::new(ShardContext::new(
+        let syncers = Syncers::start(log_dirs.paths(), settings, &events)?;
+        let context = ShardContext::new(
             settings.replica_lag_max,
             settings.syncs_first,
             Clock::start(),
             throttles,
-        ));
+        );
+        let context = Arc::new(context.with_sync_queues(syncers.queues()));
         context.set_keeps_cuts(!settings.set_aside.is_off());
 
         let full = context.full.clone();
@@ -167,7 +171,15 @@ impl LogManager {
                 tracing::error!("{partition} cannot be moved: {error}; the next start tries again");
             }
         }
-        Ok(Self { shards, dirs, moves, events, control: Some(control), flusher: Some(flusher) })
+        Ok(Self {
+            shards,
+            dirs,
+            moves,
+            events,
+            control: Some(control),
+            flusher: Some(flusher),
+            syncers,
+        })
     }
 
     /// Interface for handlers.
@@ -340,16 +352,20 @@ impl LogManager {
         if let Some(flusher) = self.flusher.take() {
             let _ = flusher.join();
         }
+        let unsynced_dirs = self.syncers.close();
 
         for dir in self.dirs.usable() {
-            let are_all_closed =
-                logs.iter().filter(|log| log.dir.parent() == Some(dir)).all(|log| log.sound);
+            let are_all_closed = !unsynced_dirs.iter().any(|failed| failed == dir)
+                && logs.iter().filter(|log| log.dir.parent() == Some(dir)).all(|log| log.sound);
             let is_clean = are_all_closed && !unsettled.iter().any(|one| one == dir);
 
             // The marker makes the next start skip recovery, so it is written last.
             let written =
                 write_checkpoints(dir, &logs, &checkpoint::ALL_FILES, &mut Written::default());
             let marked = written.and_then(|_| {
+                if are_all_closed {
+                    remove_journal(dir)?;
+                }
                 if is_clean { checkpoint::write_clean_shutdown(dir, broker_epoch) } else { Ok(()) }
             });
             if let Err(e) = marked {

@@ -20,7 +20,7 @@ use crate::shard::shared::requests::{ShardGone, run_blocking};
 
 /// Flushes a log, and stores its start offset in its folder: the checkpoint of its directory knows logs only by name.
 fn save_for_return(partition: &TopicPartition, log: &mut Log) {
-    if let Err(error) = log.flush(now_ms()) {
+    if let Err(error) = log.flush(now_ms()).and_then(|()| log.leave_journal()) {
         tracing::warn!("The last records of {partition} may be missing: {error}");
     }
     let start = [(partition.clone(), log.log_start())].into();
@@ -188,6 +188,9 @@ impl LogManager {
         shards.send(shards.shard_index(partition), evict).await?;
         let log = answer.await.map_err(|_| ShardGone)?;
         shards.routes().remove(partition);
+        if let Some(log) = &log {
+            shards.context().sync_queues.note_deletion(log.dir());
+        }
 
         let dirs = self.dirs.clone();
         let partition = partition.clone();

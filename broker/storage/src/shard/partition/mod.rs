@@ -30,6 +30,7 @@ use crate::partition::isr::{ConfirmedIsr, IsrChange, IsrChangeResult};
 use crate::partition::leader::{LagInputs, Leader, RejectedFetch, RoomInputs};
 use damage::Handover;
 use full_disk::ReplicaSpace;
+use sync::SyncState;
 use waiters::{StandingReads, Uncommitted};
 
 /// Minimum interval between log lines about refused appends, for each partition.
@@ -71,8 +72,7 @@ pub struct Partition {
     newly_committed: bool,
     /// records were appended since
     grown: bool,
-    /// a sync is in progress, and more may have been appended since it began
-    pub(super) is_syncing: bool,
+    syncs: SyncState,
     /// For a replica that a reassignment adds: the high watermark of its leader's last answer, or -1 before the first one.
     joins_at: Option<i64>,
     /// the control thread knows that its directory has failed
@@ -107,7 +107,7 @@ impl Partition {
             unsynced: VecDeque::new(),
             newly_committed: false,
             grown: false,
-            is_syncing: false,
+            syncs: SyncState::default(),
             joins_at: None,
             failure_reported: false,
             full_disk_reported: false,
@@ -136,6 +136,7 @@ impl Partition {
         // The log of a leader is the partition's history, whatever a restore has added.
         self.log.confirm_below(end)?;
         self.log.note_whole();
+        self.syncs.on_leadership(end);
 
         match &mut self.role {
             Role::Leader(leader) => {
@@ -501,6 +502,7 @@ impl Partition {
             // a follower deletes all records below the start that it is sent
             plan.offsets.log_start = self.log.shared_start();
             plan.deletions.are_held = self.purgeable_end() < self.log.high_watermark();
+            plan.is_hurried = self.is_hurried_for_follower(item.offset, &plan);
         }
         plan.deletions.purged_end.take_if(|end| *end <= item.offset);
         Ok(plan)

@@ -15,6 +15,7 @@ use crate::log::{AppendInfo, LogError, Offsets};
 use crate::shard::partition::waiters::Waiter;
 use crate::shard::shared::burst::Burst;
 use crate::shard::shared::requests::{AppendItem, AppendReply, Appended, not_here_error};
+use crate::shard::shared::sync_queue::Urgency;
 
 /// Bytes, and appends, at which the staged ones are written before more are accepted. Bounds the wait of the first.
 const ENOUGH_BYTES: usize = 512 * 1024;
@@ -54,6 +55,7 @@ impl Worker {
         origin: Origin,
         commit_within: Option<Duration>,
         burst: Option<Burst>,
+        urgency: Urgency,
         reply: AppendReply,
     ) {
         let now = now_ms();
@@ -68,8 +70,9 @@ impl Worker {
             let begun = (checked.is_none() && may_be_converted(&item.records)).then(Instant::now);
             let needs_all = commit_within.is_some();
             let result = partition.stage_append(item, origin, needs_all, now, &mut self.scratch);
-            if result.is_err() {
-                self.context.record_refusal(&item.partition, &item.records);
+            match &result {
+                Ok(info) => partition.note_append(info.last_offset + 1, needs_all, urgency),
+                Err(_) => self.context.record_refusal(&item.partition, &item.records),
             }
 
             let took = checked.or_else(|| Some(begun?.elapsed()));

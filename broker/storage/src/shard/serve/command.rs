@@ -16,6 +16,7 @@ use crate::shard::shared::requests::{
     AppendItem, AppendReply, LogCheckpoint, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries,
 };
 use crate::shard::shared::subscription::{PendingShard, StandingRead};
+use crate::shard::shared::sync_queue::{SyncTask, Urgency};
 use crate::threads::ThreadSlot;
 
 /// Task for one partition, run on its shard's thread; gets an error if the partition is not
@@ -32,6 +33,7 @@ pub(in crate::shard) enum Command {
         /// answer once the whole ISR has them (acks=all), or after this timeout
         commit_within: Option<Duration>,
         burst: Option<Burst>,
+        urgency: Urgency,
         reply: AppendReply,
     },
     Read {
@@ -111,7 +113,7 @@ pub(in crate::shard) enum Command {
 }
 
 pub(in crate::shard) enum DiskTask {
-    Flush(FlushTask),
+    Flush(Box<FlushTask>),
     WriteBack(WriteBack),
 }
 
@@ -120,6 +122,18 @@ pub(in crate::shard) struct FlushTask {
     pub(in crate::shard) job: FlushJob,
     /// the shard to report to
     pub(in crate::shard) shard: tokio::sync::mpsc::WeakSender<Command>,
-    /// a client waits for it; it covers all that came before in its log
-    pub(in crate::shard) is_urgent: bool,
+}
+
+impl FlushTask {
+    /// Returns the task in the form that reports its own result to the shard.
+    pub(in crate::shard) fn into_sync_task(self) -> SyncTask {
+        let Self { partition, job, shard } = self;
+        let done = move |ticket, result| {
+            // A shard that has ended has flushed by itself.
+            if let Some(shard) = shard.upgrade() {
+                let _ = shard.blocking_send(Command::Flushed { partition, ticket, result });
+            }
+        };
+        SyncTask { job, done: Box::new(done) }
+    }
 }

@@ -32,6 +32,7 @@ use crate::shard::shared::requests::{
 };
 use crate::shard::shared::routes::Routes;
 use crate::shard::shared::subscription::{Found, ReadItems, Round, Slot, StandingRead};
+use crate::shard::shared::sync_queue::Urgency;
 use crate::shard::shared::throttle::Throttles;
 use crate::threads::Threads;
 
@@ -105,6 +106,7 @@ impl CoordinatorAppend {
             origin: Origin::Coordinator,
             commit_within: self.commit_within,
             burst: None,
+            urgency: Urgency::Hurried,
             reply: AppendReply::Call(self.done),
         }
     }
@@ -271,6 +273,11 @@ impl Shards {
         Ok(count)
     }
 
+    /// Returns `log.flush.gather.ms` as it is in force. It is zero if no log directory gathers.
+    pub fn gather_interval(&self) -> Duration {
+        self.context.sync_queues.interval()
+    }
+
     /// Durations of the logs' fsyncs.
     pub fn flush_times(&self) -> &Latency {
         &self.flush_times
@@ -360,6 +367,7 @@ impl Shards {
         origin: Origin,
         commit_within: Option<Duration>,
         burst: Option<Burst>,
+        urgency: Urgency,
     ) -> Result<Submitted, ShardGone> {
         let mut commands = Vec::new();
         let mut submit = |shard: usize, items, burst| {
@@ -369,6 +377,7 @@ impl Shards {
                 origin,
                 commit_within,
                 burst,
+                urgency,
                 reply: AppendReply::Task(reply),
             };
             match self.senders[shard].try_send(command) {
@@ -403,7 +412,7 @@ impl Shards {
         items: Vec<AppendItem>,
         origin: Origin,
     ) -> Result<Vec<Appended>, ShardGone> {
-        let pending = match self.submit_append(items, origin, None, None)? {
+        let pending = match self.submit_append(items, origin, None, None, Urgency::Hurried)? {
             Submitted::Queued(pending) => pending,
             Submitted::Full(full) => full.wait_and_submit(self).await?,
         };
@@ -524,6 +533,7 @@ impl Shards {
             origin: Origin::Coordinator,
             commit_within: Some(commit_within),
             burst: None,
+            urgency: Urgency::Hurried,
             reply: AppendReply::Call(done),
         };
         sender.try_send(append).is_ok()

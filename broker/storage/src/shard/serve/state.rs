@@ -195,12 +195,20 @@ pub(in crate::shard) fn finish_operation(
     report_failure(hosted, events);
     count_bytes_to_recover(hosted, events);
     hosted.publish_damage();
-    let rolled = hosted.log.take_flush_jobs().into_iter();
-    let urgent = hosted.sync_due();
-    let jobs = rolled.map(|job| (job, false));
-    for (job, is_urgent) in jobs.chain(urgent.map(|job| (job, true))) {
-        let task = FlushTask { partition: hosted.name.clone(), job, shard: own.clone(), is_urgent };
-        if flusher.send(DiskTask::Flush(task)).is_err() {
+
+    let mut unawaited = hosted.log.take_flush_jobs();
+    let awaited = hosted.sync_due();
+    let to_task = |job| FlushTask { partition: hosted.name.clone(), job, shard: own.clone() };
+    if let Some(job) = awaited {
+        match hosted.sync_queue() {
+            Some(queue) => queue.submit(to_task(job).into_sync_task(), hosted.urgency()),
+            // A simulator runs all jobs itself.
+            None => unawaited.push(job),
+        }
+    }
+
+    for job in unawaited {
+        if flusher.send(DiskTask::Flush(Box::new(to_task(job)))).is_err() {
             tracing::error!(
                 "[{}] the flusher is gone; a rolled segment is flushed on close",
                 hosted.name

@@ -20,6 +20,7 @@ use super::full_dirs::FullDirs;
 use super::limit::Limiter;
 use super::recovery::Recovery;
 use super::scrub::Scrubber;
+use super::sync_queue::SyncQueues;
 use super::throttle::Throttles;
 use crate::log::KnownProducers;
 use crate::metrics::WaitMeter;
@@ -51,6 +52,7 @@ pub(in crate::shard) struct ShardContext {
     pub(in crate::shard) max_lag_ms: i64,
     /// `log.flush.before.ack`
     pub(in crate::shard) syncs_first: bool,
+    pub(in crate::shard) sync_queues: SyncQueues,
     /// in order
     pub(in crate::shard) live: ArcSwap<Vec<BrokerId>>,
     /// a few for a partition at most: one change is on its way, and the controller makes few
@@ -92,6 +94,7 @@ impl ShardContext {
             clock,
             max_lag_ms: i64::try_from(max_lag.as_millis()).unwrap_or(i64::MAX),
             syncs_first,
+            sync_queues: SyncQueues::default(),
             live: ArcSwap::default(),
             events,
             listener: Mutex::new(Some(listener)),
@@ -111,6 +114,10 @@ impl ShardContext {
             changed_bytes: AtomicU64::new(0),
             pause_logged_ms: AtomicI64::new(i64::MIN / 2),
         }
+    }
+
+    pub(in crate::shard) fn with_sync_queues(self, sync_queues: SyncQueues) -> Self {
+        Self { sync_queues, ..self }
     }
 
     /// Returns the partitions that move between log directories.

@@ -17,4 +17,5 @@ pub(super) mod routes;
 pub(super) mod scrub;
 pub(super) mod settings;
 pub(super) mod subscription;
+pub(super) mod sync_queue;
 pub(super) mod throttle;

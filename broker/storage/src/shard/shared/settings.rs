@@ -46,6 +46,8 @@ pub struct LogManagerSettings {
     pub scrub: ScrubSettings,
     /// `log.flush.before.ack`
     pub syncs_first: bool,
+    /// `log.flush.gather.ms`; `None`: it depends on the disk
+    pub gather_interval: Option<Duration>,
     /// `log.dir.min.free.bytes`
     pub min_free_bytes: Option<u64>,
     /// for clients that are refused; none: a full disk is one that has failed
@@ -78,6 +80,7 @@ impl Default for LogManagerSettings {
             set_aside: SetAsideLimits::default(),
             scrub: ScrubSettings::OFF,
             syncs_first: false,
+            gather_interval: None,
             min_free_bytes: None,
             broker_id: None,
         }
@@ -105,8 +108,7 @@ impl LogManagerSettings {
             high_watermark_checkpoint_interval: ms(
                 config.replica_high_watermark_checkpoint_interval_ms
             ),
-            notes_commits: !config.log_flush_before_ack
-                && !config.settings.is_set("replica.high.watermark.checkpoint.interval.ms"),
+            notes_commits: !config.settings.is_set("replica.high.watermark.checkpoint.interval.ms"),
             producer_expiration_check_interval: ms(config
                 .producer_id_expiration_check_interval_ms
                 .into()),
@@ -128,6 +130,7 @@ impl LogManagerSettings {
             },
             scrub: ScrubSettings::from_config(config),
             syncs_first: config.log_flush_before_ack,
+            gather_interval: config.log_flush_gather_ms.map(Duration::from_millis),
             min_free_bytes: config.log_dir_min_free_bytes,
             broker_id: (config.log_dir_min_free_bytes != Some(0)).then_some(broker_id),
         }

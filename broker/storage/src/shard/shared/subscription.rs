@@ -401,6 +401,10 @@ impl StandingRead {
         if found.is_urgent() {
             round.stop_waiting();
         }
+        // A follower asks for many bytes only to gather records that can wait.
+        if found.result.as_ref().is_ok_and(|plan| plan.is_hurried == Some(true)) {
+            round.min_bytes = round.min_bytes.min(1);
+        }
 
         let position = &mut slots[self.slot].position;
         match round.found.get_mut(*position) {

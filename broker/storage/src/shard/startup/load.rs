@@ -18,7 +18,7 @@ use super::cuts::lower_to_cuts;
 use crate::log::checkpoint::{self, Offsets};
 use crate::log::{
     CheckpointStamp, Checkpointed, LoadOptions, LogConfig, LogError, Observer,
-    Offsets as LogOffsets, bytes_to_check, file, open_log_observed,
+    Offsets as LogOffsets, bytes_to_check, file, open_log_observed, replay_journal,
 };
 use crate::shard::disk::folders;
 use crate::shard::disk::future_log::{REPLACED_BY, REPLACES};
@@ -47,8 +47,6 @@ pub(in crate::shard) struct Job {
     high_watermark: i64,
     cleaned_to: Option<i64>,
     sole_isr_epoch: Option<LeaderEpoch>,
-    /// No log directory has run under a broker that notes its synced logs.
-    predates_sync_notes: bool,
     clean: bool,
     whole: bool,
 }
@@ -70,7 +68,6 @@ impl Job {
             high_watermark: log_start,
             cleaned_to: None,
             sole_isr_epoch: None,
-            predates_sync_notes: false,
             clean: false,
             whole: false,
         }
@@ -135,13 +132,6 @@ fn find_jobs(dirs: &Dirs) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError
                 let text = format!("Error while loading log dir {}: {error}", dir.display());
                 take_dir_offline(dirs, dir, text)?;
             }
-        }
-    }
-
-    // One directory speaks for all, because an operator may have moved a folder to a new one.
-    if !dirs.log_dirs.paths().any(checkpoint::has_sync_notes) {
-        for job in &mut jobs {
-            job.predates_sync_notes = true;
         }
     }
 
@@ -318,7 +308,6 @@ impl DirCheckpoints {
                 .sole_isr_epochs
                 .get(&partition)
                 .map(|epoch| LeaderEpoch(*epoch as i32)),
-            predates_sync_notes: false,
             clean: self.clean,
             whole: self.whole,
             partition,
@@ -334,8 +323,12 @@ fn jobs_for_dir(
 ) -> std::io::Result<Vec<Job>> {
     let mut checkpoints = DirCheckpoints::take(dir)?;
 
+    let names = file::list(dir, true)?;
+    let is_partition = |name: &&String| matches!(parse_dir(name), Some(DirKind::Partition(_)));
+    replay_journal(dir, names.iter().filter(is_partition).map(|name| dir.join(name)))?;
+
     let mut jobs = Vec::new();
-    for name in file::list(dir, true)? {
+    for name in names {
         let folder = dir.join(&name);
         match parse_dir(&name) {
             Some(DirKind::Partition(_)) if !folders::is_log(&folder)? => tracing::warn!(
@@ -544,9 +537,6 @@ pub(in crate::shard) fn load_one(
     }
 
     log.set_sole_isr_epoch(job.sole_isr_epoch);
-    if job.predates_sync_notes {
-        log.excuse_sync_note();
-    }
 
     let description = format!(
         "{} with {} segments, log-start-offset {} and log-end-offset {}",

@@ -41,7 +41,7 @@ async fn write(shards: &Shards, partition: i32, burst: Option<&Burst>) {
         checked: None,
         provided: AppendCondition::Nothing,
     };
-    match shards.submit_append(vec![item], Origin::Client, None, burst.cloned()) {
+    match shards.submit_append(vec![item], Origin::Client, None, burst.cloned(), Urgency::Hurried) {
         Ok(Submitted::Queued(append)) => drop(append.wait().await.unwrap()),
         _ => panic!("no room"),
     }

@@ -4,6 +4,7 @@
 //! its log is compared with a model. That start is recorded too, and a start on any of its images has to find the same log.
 //! A second run of the story finds no descriptor at the first attempt of each opening, and has to end as the first one does.
 
+mod journal;
 mod machine;
 mod model;
 mod stories;
@@ -41,6 +42,10 @@ struct Search {
 }
 
 impl Search {
+    fn new(machine: Machine) -> Self {
+        Self { machine, outcomes: HashMap::new(), searched: HashMap::new(), second_stops: 0 }
+    }
+
     fn check(&mut self, image: &Arc<Image>, stop: Stop, model: &Model) -> Result<(), String> {
         let has = |end| image.has_name_with_end(end);
         if has(".log.swap") && has("index.tmp") && !has(".cleaned") {
@@ -98,6 +103,16 @@ impl Search {
     }
 }
 
+/// Returns the first fault of a story. The last stops come first, because most bugs show there.
+fn find_fault(tell: impl Fn(&mut Story)) -> Option<String> {
+    let (machine, moments) = Story::record(Machine::new(), &tell);
+    let mut search = Search::new(machine);
+    moments.iter().rev().find_map(|(moment, model)| {
+        let mut stops = moment.iter().zip(Stop::ALL);
+        stops.find_map(|(image, stop)| search.check(image, stop, model).err())
+    })
+}
+
 fn stop_at_each_operation(tell: impl Fn(&mut Story)) {
     let (mut machine, moments) = Story::record(Machine::new(), &tell);
 
@@ -108,8 +123,7 @@ fn stop_at_each_operation(tell: impl Fn(&mut Story)) {
     assert_eq!(starved.start_and_observe(), machine.start_and_observe());
     assert!(starved.recorder.refusals() > 0);
 
-    let mut search =
-        Search { machine, outcomes: HashMap::new(), searched: HashMap::new(), second_stops: 0 };
+    let mut search = Search::new(machine);
     let mut faults = Vec::new();
     for (number, (moment, model)) in moments.iter().enumerate() {
         for (image, stop) in moment.iter().zip(Stop::ALL) {

@@ -303,12 +303,14 @@ impl Control<'_> {
                 work.deletions.push(done);
             }
             Event::RemoveDir(dir) => {
+                self.shards.context().sync_queues.note_deletion(&dir);
                 let delay = self.removal_delay(&dir, self.settings.file_delete_delay);
                 self.removals.schedule(now + delay, Removal::Dir(dir));
             }
             Event::RemoveCopy(dir) => self.removals.schedule(now, Removal::Dir(dir)),
             Event::RemoveFiles(files) => {
                 for file in files {
+                    self.shards.context().sync_queues.note_deletion(file.path());
                     let configured = Duration::from_millis(file.delay_ms.max(0) as u64);
                     let delay = self.removal_delay(file.path(), configured);
                     // If the time overflows, the next start removes the file.

@@ -35,8 +35,8 @@ fn require_cached<T>(
 impl Worker {
     pub(super) fn handle(&mut self, command: Command) {
         match command {
-            Command::Append { items, origin, commit_within, burst, reply } => {
-                self.stage_appends(items, origin, commit_within, burst, reply)
+            Command::Append { items, origin, commit_within, burst, urgency, reply } => {
+                self.stage_appends(items, origin, commit_within, burst, urgency, reply)
             }
             Command::Read { items, reply, tries } => self.read(items, reply, tries),
             Command::Subscribe { mut reads, pending, tries } => {

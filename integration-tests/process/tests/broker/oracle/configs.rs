@@ -37,6 +37,7 @@ const OWN: &[&str] = &[
     "log.dir.limit.min.age.ms",
     "log.dir.min.free.bytes",
     "log.flush.before.ack",
+    "log.flush.gather.ms",
     "log.scrub.bytes.per.second",
     "log.scrub.interval.ms",
     "log.set.aside.bytes",

@@ -228,7 +228,7 @@ fn later_epoch_may_win_if_only_a_lost_disk_knew_of_the_commit() {
         let reports = LogReports {
             last_isr: BrokerId::list(last_isr),
             logs: (0..).map(id_of).zip(logs).collect(),
-            is_held: false,
+            ..LogReports::default()
         };
         world.see_controller_write(&state(1, 3, last_isr));
         world.see_controller_write(&LeaderAndIsr { reports, ..state(-1, 4, &[]) });

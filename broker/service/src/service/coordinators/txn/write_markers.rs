@@ -8,7 +8,7 @@ use broker_cluster::group::effect::Reply;
 use broker_cluster::txn::effect::Markers;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::OFFSETS_TOPIC;
-use broker_storage::shard::{AppendCondition, AppendItem, Appended, Submitted};
+use broker_storage::shard::{AppendCondition, AppendItem, Appended, Submitted, Urgency};
 use bytes::Bytes;
 use indexmap::IndexMap;
 use proto::kafka::messages::write_txn_markers::{
@@ -212,11 +212,12 @@ async fn append(coordinators: &Coordinators, items: Vec<AppendItem>) -> Vec<Appe
 
     let within = Some(commit_timeout(coordinators));
     let shards = &coordinators.shards;
-    let pending = match shards.submit_append(items, Origin::Coordinator, within, None) {
-        Ok(Submitted::Queued(pending)) => Ok(pending),
-        Ok(Submitted::Full(full)) => full.wait_and_submit(shards).await,
-        Err(gone) => Err(gone),
-    };
+    let pending =
+        match shards.submit_append(items, Origin::Coordinator, within, None, Urgency::Hurried) {
+            Ok(Submitted::Queued(pending)) => Ok(pending),
+            Ok(Submitted::Full(full)) => full.wait_and_submit(shards).await,
+            Err(gone) => Err(gone),
+        };
     match pending {
         Ok(pending) => pending.wait().await.unwrap_or_default(),
         Err(_) => Vec::new(),

@@ -9,11 +9,16 @@ use super::{DataFile, WriteBack, sync, sync_dir};
 use crate::log::files::ops;
 use crate::log::files::path_error::with_path_context;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(in crate::log) struct UnsyncedFile {
     pub(super) path: PathBuf,
     /// The log's own descriptor, for as long as the log uses it.
     handle: Weak<File>,
+}
+
+/// Drops the kind of an error. A failed sync has lost data even on a full disk, so no caller may wait for room and continue.
+pub(in crate::log) fn as_failed_sync(error: io::Error) -> io::Error {
+    io::Error::other(error.to_string())
 }
 
 impl DataFile {
@@ -25,7 +30,7 @@ impl DataFile {
 }
 
 impl UnsyncedFile {
-    pub(in crate::log::files) fn open(&self) -> io::Result<Arc<File>> {
+    pub(in crate::log) fn open(&self) -> io::Result<Arc<File>> {
         self.handle.upgrade().map_or_else(|| ops::open(&self.path).map(Arc::new), Ok)
     }
 
@@ -39,13 +44,22 @@ impl UnsyncedFile {
     /// Waits until the file is on stable storage, or else the rename that has taken it out of its log.
     pub(in crate::log) fn sync(&self) -> io::Result<()> {
         match self.open() {
-            // A failed sync has lost data even on a full disk, so the error must not keep that kind.
-            Ok(file) => sync(&file).map_err(|error| io::Error::other(error.to_string())),
+            Ok(file) => sync(&file).map_err(as_failed_sync),
             // The segment was deleted, or replaced by a synced one. A power cut must not bring it back.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.path.parent().map_or(Ok(()), sync_dir)
             }
             Err(error) => Err(with_path_context(&self.path, "open", error)),
+        }
+    }
+
+    /// Syncs a file whose log may have been deleted or moved. The rename of its folder is then synced instead.
+    pub(in crate::log) fn sync_unless_folder_is_gone(&self) -> io::Result<()> {
+        match self.sync() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                self.path.ancestors().nth(2).map_or(Ok(()), sync_dir)
+            }
+            synced => synced,
         }
     }
 }

@@ -33,6 +33,8 @@ struct State {
     seconds: u64,
     /// Set while openings are refused.
     refusals: Option<usize>,
+    /// No file can grow.
+    is_full: bool,
 }
 
 fn path_of(file: &File) -> PathBuf {
@@ -57,6 +59,17 @@ fn target_of(op: &Op) -> PathBuf {
         | Op::RemoveDirAll(path)
         | Op::ReplaceScrubReport(path, _)
         | Op::SyncDir(path) => path.to_owned(),
+    }
+}
+
+fn needs_space(op: &Op) -> bool {
+    match op {
+        Op::Write(_, bytes) => !bytes.is_empty(),
+        Op::WriteAt(file, slices, position) => {
+            let len: usize = slices.iter().map(|slice| slice.len()).sum();
+            position + len as u64 > file.metadata().unwrap().len()
+        }
+        _ => false,
     }
 }
 
@@ -111,6 +124,11 @@ impl Recorder {
         self.lock().refusals = Some(0);
     }
 
+    /// Lets each write fail that would make a file longer, or ends that.
+    pub(crate) fn set_full(&self, is_full: bool) {
+        self.lock().is_full = is_full;
+    }
+
     pub(crate) fn refusals(&self) -> usize {
         self.lock().refusals.unwrap_or(0)
     }
@@ -140,6 +158,10 @@ impl Recorder {
         let path = &target_of(&op);
         if matches!(op, Op::RemoveDirAll(_)) {
             self.remove_entries(path)?;
+        }
+
+        if self.lock().is_full && needs_space(&op) {
+            return Err(io::ErrorKind::StorageFull.into());
         }
 
         self.note_moment();

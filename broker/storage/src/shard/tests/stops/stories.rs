@@ -31,7 +31,7 @@ fn roll_survives_each_stop() {
     });
 }
 
-fn truncate(story: &mut Story, offset: i64) {
+pub(super) fn truncate(story: &mut Story, offset: i64) {
     story.expect_cut();
     story.remove(offset.., |log| truncate_to(log, offset, NOW));
     story.epoch += 1;
@@ -130,7 +130,7 @@ fn deletion_of_records_survives_each_stop() {
 }
 
 /// Applies retention at the time at which the records below `end` have expired.
-fn expire(story: &mut Story, end: i64) {
+pub(super) fn expire(story: &mut Story, end: i64) {
     story.remove(..end, |log| delete_old_segments(log, NOW + 7 * DAY_MS + end));
 }
 
@@ -162,7 +162,7 @@ impl CleanerHost for Host<'_> {
 }
 
 /// Compacts the log, and returns the size of the tombstones that stay.
-fn compact(story: &mut Story, now_ms: i64) -> u64 {
+pub(super) fn compact(story: &mut Story, now_ms: i64) -> u64 {
     for promise in story.model().promises() {
         let live = live_rows(&promise.allowed);
         promise.required.retain(|row| live.contains(row));

@@ -19,7 +19,7 @@ pub(super) type IsrPrecheck = Result<(), ErrorCode>;
 enum Verdict<'a> {
     /// The state already has the proposed ISR.
     Holds(&'a Leadership),
-    Due(Write),
+    Due(Box<Write>),
 }
 
 impl Controller {
@@ -34,7 +34,7 @@ impl Controller {
         for proposal in proposals {
             let tp = &proposal.tp;
             let verdict = self.validate_isr_change(leader, proposal).map(|verdict| match verdict {
-                Verdict::Due(write) => Some(write),
+                Verdict::Due(write) => Some(*write),
                 Verdict::Holds(_) => None,
             });
             match &verdict {
@@ -162,6 +162,6 @@ impl Controller {
         }
 
         let write = Write::SetState(proposal.tp.clone(), state, now.version);
-        Ok(Verdict::Due(write))
+        Ok(Verdict::Due(Box::new(write)))
     }
 }

@@ -41,6 +41,13 @@ const LONG_POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// Kafka 4 does not wait at all. Kafka 3.9 waits without a limit, so other brokers wait for `unclean.recovery.timeout.ms`.
 const NODE_ELIGIBLE_WAIT_MS: u64 = 10_000;
 
+/// The wait for absent replicas if the others provably have all committed records. A machine that boots late may still bring
+/// records of `acks=1`. It counts from this broker's start, which may have to wait for its former session. So the partition serves
+/// again within 30 s.
+const REDUNDANT_WAIT_MS: u64 = 25_000;
+/// The shortest such wait, counted from the beginning of the election.
+const MIN_REDUNDANT_WAIT_MS: u64 = 5_000;
+
 /// The shortest time between two run numbers. Each costs a write in ZooKeeper and two on each disk.
 const RUN_INTERVAL_MS: u64 = 10_000;
 
@@ -51,6 +58,8 @@ pub struct Settings {
     pub session_timeout_ms: u64,
     /// `unclean.recovery.timeout.ms`. `None`: no limit.
     pub timeout_ms: Option<u64>,
+    /// The user has written that key, so no wait is shorter.
+    pub is_timeout_set: bool,
     /// `lost.partitions.start.empty`
     pub accepts_loss: bool,
     /// The broker has `process.roles`.
@@ -93,6 +102,8 @@ pub(super) struct LastSurvey {
 #[derive(Debug)]
 pub struct LogElections {
     pub(super) settings: Settings,
+    /// The time of the first attempt to register.
+    pub(super) started_ms: Option<u64>,
     pub(super) last_survey: Option<LastSurvey>,
     /// See [`broker_storage::shard::Survey::may_be_ahead`].
     pub(super) may_be_ahead: bool,
@@ -109,6 +120,7 @@ impl LogElections {
     pub fn new(settings: Settings) -> Self {
         Self {
             settings,
+            started_ms: None,
             last_survey: None,
             may_be_ahead: false,
             suspects: BTreeMap::new(),
@@ -208,7 +220,7 @@ impl LogElections {
             if is_election_open {
                 let since_ms = self.leaderless_since_ms.get(partition).copied().unwrap_or(now_ms);
                 leaderless_since_ms.insert(partition.clone(), since_ms);
-                view.waited = self.waited_after(now_ms - since_ms);
+                view.waited = self.waited_since(since_ms, now_ms);
             }
 
             let step = elect::step(&view, state);
@@ -230,13 +242,18 @@ impl LogElections {
         Ok(Some(interval.max(min_interval)))
     }
 
-    /// Returns the waits that have passed when an election has been open for `elapsed_ms`.
-    fn waited_after(&self, elapsed_ms: u64) -> Waited {
+    /// Returns the waits that have passed for an election that has been open since `since_ms`.
+    fn waited_since(&self, since_ms: u64, now_ms: u64) -> Waited {
+        let elapsed_ms = now_ms - since_ms;
         let timeout = self.settings.timeout_ms.is_some_and(|timeout_ms| elapsed_ms >= timeout_ms);
         let grace = timeout || elapsed_ms >= self.settings.session_timeout_ms;
         let is_hasty = self.settings.is_node && self.settings.timeout_ms.is_some();
         let for_isr = timeout || is_hasty && (grace || elapsed_ms >= NODE_ELIGIBLE_WAIT_MS);
-        Waited { for_isr, grace, timeout }
+
+        let has_run_long = self.started_ms.is_some_and(|at_ms| now_ms >= at_ms + REDUNDANT_WAIT_MS);
+        let for_redundant =
+            !self.settings.is_timeout_set && has_run_long && elapsed_ms >= MIN_REDUNDANT_WAIT_MS;
+        Waited { for_isr, grace, for_redundant, timeout }
     }
 
     /// Whether an election is open after this step, and time alone may decide it.

@@ -18,6 +18,8 @@
 //! - If a majority of the replicas were in the last ISR and have lost power, records that were not synced are not promised. They
 //!   do not wait for a missing log, and wait for an absent broker only for `unclean.recovery.timeout.ms`. A replica that a
 //!   reassignment adds or removes counts only if it was in sync.
+//! - By default they wait only 25 s if fewer than `min.insync.replicas` replicas are absent or not proven synced. Each committed
+//!   record was on that many disks, so a reported log has it. A log proves nothing to a ZooKeeper that was restored.
 //! - A controller that elects a machine that is off erases the reports. So a broker remembers the ISR that it has left, and
 //!   writes it again during its first two session timeouts, unless its log has moved.
 //! - Apache's brokers and earlier versions do not report: their registration lacks `reports_logs`. One that is among the previous
@@ -58,6 +60,8 @@ pub struct LogSummary {
     pub is_leader: bool,
     /// The start has cut or hidden more than an interrupted write.
     pub has_lost_at_load: bool,
+    /// `min.insync.replicas` of the topic.
+    pub min_isr: usize,
 }
 
 impl LogSummary {
@@ -68,6 +72,7 @@ impl LogSummary {
         active_epoch: LeaderEpoch::NONE,
         is_leader: false,
         has_lost_at_load: false,
+        min_isr: 1,
     };
 
     pub fn of(partition: &Partition) -> Self {
@@ -94,7 +99,13 @@ impl LogSummary {
             active_epoch: partition.last_active_epoch(),
             is_leader: matches!(partition.role(), Role::Leader(_)),
             has_lost_at_load: log.has_lost_at_load(),
+            min_isr: log.config().min_insync_replicas,
         }
+    }
+
+    /// Whether the log has had each record on its disk before it acknowledged it.
+    fn is_synced(&self) -> bool {
+        self.active_epoch == LeaderEpoch::MAX
     }
 }
 
@@ -114,6 +125,8 @@ pub(super) struct Waited {
     pub(super) for_isr: bool,
     /// One session timeout: machines that boot together have all reported by then.
     pub(super) grace: bool,
+    /// The wait for absent replicas that provably have no committed record of their own.
+    pub(super) for_redundant: bool,
     /// `unclean.recovery.timeout.ms`
     pub(super) timeout: bool,
 }
@@ -182,6 +195,11 @@ struct Awaited {
 /// Returns an epoch far above the latest one that is known.
 pub(super) fn jump_epoch(latest: LeaderEpoch) -> LeaderEpoch {
     LeaderEpoch(latest.get().saturating_add(EPOCH_JUMP).min(i32::MAX - 1))
+}
+
+/// Whether a replica has raised the state's epoch because ZooKeeper was restored, and this log has not followed a leader since.
+fn has_jumped_past(state: &LeaderAndIsr, log: &LogSummary) -> bool {
+    state.leader_epoch.get() >= log.latest_epoch.get().saturating_add(EPOCH_JUMP / 2)
 }
 
 /// Decides the next state.
@@ -262,8 +280,7 @@ impl View<'_> {
         }
 
         // The run numbers show a restore too. If the state is far ahead, another replica has already raised the epoch.
-        let is_repaired =
-            now.leader_epoch.get() >= log.latest_epoch.get().saturating_add(EPOCH_JUMP / 2);
+        let is_repaired = has_jumped_past(now, &log);
         // A leader that never reports could not take part in the election.
         let has_non_reporting_leader = self.brokers.non_reporting.contains(&now.leader);
         self.is_zookeeper_older && !is_repaired && !has_non_reporting_leader
@@ -360,6 +377,11 @@ impl View<'_> {
         }
 
         next.reports.set(self.id, Some(report));
+        let is_proof = |log: LogSummary| log.is_synced() && !has_jumped_past(next, &log);
+        if self.summary().is_some_and(is_proof) {
+            next.reports.prove_synced(self.id);
+        }
+
         // The last member has synced all that the previous members have, if it is known to have lived after they left.
         if let (Report::Present(Condition::Whole | Condition::Unsynced, _), Some(log)) =
             (report, self.summary())
@@ -515,6 +537,9 @@ impl View<'_> {
         // that has not survived. A member of the ISR that is registered is the controller's to elect.
         let has_live_member = state.isr.iter().any(|id| self.brokers.registered.contains(id));
         let is_limited = self.has_majority_lost_power(state) && !has_live_member;
+        if is_limited && self.waited.for_redundant && self.has_all_committed(reports) {
+            return Awaited { brokers: Vec::new(), is_limited };
+        }
         if is_limited {
             brokers.retain(|id| reports.of(*id).is_none() && !self.waited.timeout);
         }
@@ -527,6 +552,15 @@ impl View<'_> {
             |id: &BrokerId| reports.of(*id).is_none() && !self.brokers.non_reporting.contains(id);
         let brokers = self.replicas.iter().copied().filter(may_still_report).collect();
         Awaited { brokers, is_limited: true }
+    }
+
+    /// Whether each committed record is provably in one of the reported logs.
+    fn has_all_committed(&self, reports: &LogReports) -> bool {
+        let min_isr = self.summary().map_or(1, |log| log.min_isr).min(self.replicas.len());
+        let unproven = self.replicas.iter().filter(|id| !reports.is_synced(**id)).count();
+
+        // The minimum may have been raised since the last commit. A member of the last ISR has all records in any case.
+        unproven < min_isr && reports.last_isr.iter().any(|id| reports.is_synced(*id))
     }
 
     /// Whether most replicas were in the last ISR and have reported an unsynced log.

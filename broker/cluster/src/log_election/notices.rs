@@ -55,7 +55,7 @@ impl Notices {
                     let advice = match timeout_ms {
                         Some(ms) if *is_limited => format!(
                             "Start the other brokers. The most complete log leads without them after {} s at most \
-                             (unclean.recovery.timeout.ms).",
+                             (unclean.recovery.timeout.ms), and by default after 30 s if it provably has all records.",
                             ms / 1000
                         ),
                         _ if !non_reporting.is_empty() => format!(

@@ -61,6 +61,7 @@ impl LogElections {
         logs: &impl LocalLogs,
     ) -> Result<Readiness, Error> {
         let id = self.settings.id;
+        self.started_ms.get_or_insert(logs.now_ms());
         retry(|| client.sync("/")).await?;
         let registration = get(client, &paths::broker_id(id.get()), false).await?;
         if let Some((data, stat)) =
@@ -467,6 +468,7 @@ mod tests {
             session_timeout_ms: 0,
             timeout_ms: None,
             is_node: false,
+            is_timeout_set: true,
             accepts_loss: false,
         };
         let mut elections = LogElections::new(settings);

@@ -82,6 +82,8 @@ pub struct LogReports {
     pub last_isr: Vec<BrokerId>,
     /// In the order of the ids.
     pub logs: Vec<(BrokerId, Report)>,
+    /// The brokers whose reported logs have provably lost no acknowledged record, in the order of the ids.
+    pub synced: Vec<BrokerId>,
     /// An operator is exchanging the folders of the replicas, so no broker reports or is elected.
     pub is_held: bool,
 }
@@ -99,6 +101,23 @@ impl LogReports {
         self.logs.retain(|(id, _)| *id != broker);
         self.logs.extend(report.map(|report| (broker, report)));
         self.logs.sort_by_key(|(id, _)| *id);
+        self.synced.retain(|id| *id != broker);
+    }
+
+    /// Adds to the report of a broker that its log has synced each acknowledged record.
+    pub fn prove_synced(&mut self, broker: BrokerId) {
+        if let Err(index) = self.synced.binary_search(&broker) {
+            self.synced.insert(index, broker);
+        }
+    }
+
+    /// Whether a broker has reported a recent log that has synced each acknowledged record.
+    pub fn is_synced(&self, broker: BrokerId) -> bool {
+        let is_recent = matches!(
+            self.of(broker),
+            Some(Report::Present(Condition::Whole | Condition::Unsynced, _))
+        );
+        is_recent && self.synced.contains(&broker)
     }
 
     pub fn extend_last_isr(&mut self, members: &[BrokerId]) {
@@ -119,6 +138,9 @@ impl LogReports {
 
         let logs: Vec<Value> = logs.collect();
         let mut json = json!({ "last_isr": BrokerId::numbers(&self.last_isr), "logs": logs });
+        if !self.synced.is_empty() {
+            json["synced"] = BrokerId::numbers(&self.synced).into();
+        }
         if self.is_held {
             json["held"] = true.into();
         }
@@ -144,6 +166,7 @@ impl LogReports {
         Self {
             last_isr: BrokerId::list(&last_isr),
             logs: logs.filter_map(read).collect(),
+            synced: BrokerId::list(&json.get("synced").and_then(ints).unwrap_or_default()),
             is_held: json.get("held").and_then(Value::as_bool).unwrap_or(false),
         }
     }
@@ -156,12 +179,13 @@ mod tests {
 
     #[test]
     fn reports_are_read_as_they_were_written() {
-        let text = r#"{"controller_epoch":2,"leader":-1,"version":1,"leader_epoch":5,"isr":[],"log_reports":{"last_isr":[1,2],"logs":[{"broker":1,"log":"unsynced","epoch":4,"end":90},{"broker":2,"log":"missing","run":7}]}}"#;
+        let text = r#"{"controller_epoch":2,"leader":-1,"version":1,"leader_epoch":5,"isr":[],"log_reports":{"last_isr":[1,2],"logs":[{"broker":1,"log":"unsynced","epoch":4,"end":90},{"broker":2,"log":"missing","run":7}],"synced":[1]}}"#;
         let state = LeaderAndIsr::decode(text.as_bytes()).unwrap();
         let position = Position { epoch: LeaderEpoch(4), end: 90 };
         let reports = &state.reports;
         assert_eq!(reports.of(BrokerId(1)), Some(Report::Present(Condition::Unsynced, position)));
         assert_eq!(reports.of(BrokerId(2)), Some(Report::Missing { run: Some(7) }));
+        assert!(reports.is_synced(BrokerId(1)) && !reports.is_synced(BrokerId(2)));
         assert_eq!(String::from_utf8(state.encode()).unwrap(), text);
     }
 

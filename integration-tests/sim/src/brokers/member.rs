@@ -98,6 +98,7 @@ impl Member {
                 id: self.id,
                 session_timeout_ms: self.session_ms,
                 timeout_ms: Some(self.recovery_timeout_ms),
+                is_timeout_set: false,
                 accepts_loss: self.accepts_loss,
                 is_node: self.is_node,
             }),

@@ -132,7 +132,7 @@ impl Partition {
     }
 
     fn wait(&mut self, grace: bool, timeout: bool) -> i32 {
-        self.waited = Waited { for_isr: grace, grace, timeout };
+        self.waited = Waited { for_isr: grace, grace, for_redundant: timeout, timeout };
         self.settle()
     }
 
@@ -165,6 +165,33 @@ fn most_complete_log_leads_after_a_power_cut_in_any_order() {
         let mut partition = Partition::new(&[1, 2, 3], &[1, 2, 3]);
         let leaders = order.map(|id| partition.start(id, logs[id as usize - 1]));
         assert_eq!(leaders, [-1, -1, 2], "{order:?}");
+    }
+}
+
+/// Returns a log that has lost power, and has synced each record before it acknowledged it.
+fn synced_log(epoch: i32, end: i64, min_isr: usize) -> TestLog {
+    let unsynced = log(Unsynced, epoch, end);
+    let proven = |summary| LogSummary { active_epoch: LeaderEpoch::MAX, min_isr, ..summary };
+    TestLog { summary: unsynced.summary.map(proven), ..unsynced }
+}
+
+#[test]
+fn dead_card_is_awaited_briefly_only_if_the_others_provably_have_all_records() {
+    let older = TestLog { mark: Some(Mark::Older), ..synced_log(4, 500, 2) };
+    for (why, second, third, leader) in [
+        ("only the dead card is unproven", synced_log(4, 500, 2), synced_log(4, 501, 2), 3),
+        ("one disk was enough for a commit", synced_log(4, 500, 1), synced_log(4, 501, 1), -1),
+        ("a survivor has not synced", log(Unsynced, 4, 500), synced_log(4, 501, 2), -1),
+        ("a survivor is an older copy", older, synced_log(4, 501, 2), -1),
+        ("ZooKeeper has an earlier epoch", synced_log(9, 500, 2), synced_log(9, 501, 2), -1),
+    ] {
+        let mut partition = Partition::new(&[1, 2, 3], &[1, 2, 3]);
+        partition.start(2, second);
+        partition.start(3, third);
+        assert_eq!(partition.wait(true, false), -1, "{why}");
+
+        partition.waited.for_redundant = true;
+        assert_eq!(partition.settle(), leader, "{why}");
     }
 }
 

@@ -97,7 +97,7 @@ pub(super) const KEYS: &[Key] = &[
     key("lost.partitions.start.empty", Bool, Some("false"), Any, Medium, ReadOnly, Ours, Effective,
         "The broker gives up its [missing logs](recovery.md#missing-logs), so that their partitions stop waiting for them.").internal(),
     key("unclean.recovery.timeout.ms", Long, Some("300000"), AtLeast(-1), Medium, ReadOnly, Ours, Effective,
-        "After a power cut, a majority of replicas [waits this long for the others](recovery.md#all-machines-have-lost-power-and-a-card-is-dead). So does [an eligible replica](recovery.md#the-last-broker-does-not-start-again), which on a node waits 10 s by default. With -1, both wait without a limit.").internal(),
+        "After a power cut, a majority of replicas [waits this long for the others](recovery.md#all-machines-have-lost-power-and-a-card-is-dead), or by default only 30 s if it provably has all records. The longer wait also applies to [an eligible replica](recovery.md#the-last-broker-does-not-start-again), which on a node waits 10 s by default. With -1, both wait without a limit.").internal(),
     key("server.max.startup.time.ms", Long, Some("9223372036854775807"), AtLeast(0), Medium, ReadOnly, Since28, KRaft,
         "Time that a start may take.").internal(),
     key("metric.reporters", List, Some(""), Any, Low, ClusterWide, Both, JavaClass,

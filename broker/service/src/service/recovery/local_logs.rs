@@ -128,6 +128,7 @@ impl BrokerLogs {
                 .try_into()
                 .unwrap_or(u64::MAX),
             timeout_ms: config.unclean_recovery_timeout_ms.try_into().ok(),
+            is_timeout_set: config.settings.is_set("unclean.recovery.timeout.ms"),
             accepts_loss: config.lost_partitions_start_empty,
             is_node: config.node.is_some(),
         })

@@ -72,8 +72,8 @@ use identity::{Identity, resolve_identity};
 pub use stop::Lifetime;
 use stop::StopEvents;
 
-/// The threads that a start needs to load, flush, check, clean and remove logs.
-const UPKEEP_THREADS: usize = 8;
+/// The threads that a start needs to load, sync, flush, check, clean and remove logs.
+const UPKEEP_THREADS: usize = 9;
 
 /// The warnings with which a start begins.
 fn warn_of(config: &KafkaConfig, lifetime: Lifetime) {

@@ -61,6 +61,8 @@ pub struct Settings {
     overrides: Properties,
     /// keys that Java properties set, below the file
     pub(super) of_java: Vec<Properties>,
+    /// defaults that depend on this machine, below all other layers
+    of_machine: Option<Properties>,
     /// keys from the controllers' files, above the file of a node that is only a broker
     of_controllers: Vec<Properties>,
     dynamic_default: BTreeMap<String, String>,
@@ -131,6 +133,14 @@ impl Settings {
         Self { of_controllers: files, ..self.clone() }
     }
 
+    /// Returns these settings with another default for one key.
+    #[must_use]
+    pub fn with_machine_default(mut self, name: &str, text: &str) -> Self {
+        let defaults = self.of_machine.get_or_insert_with(|| Properties::new("this machine"));
+        defaults.set(name.to_owned(), text.to_owned(), 0);
+        self
+    }
+
     /// The text in this node's own file or command line.
     pub fn own_text(&self, name: &str) -> Option<&str> {
         self.overrides.value(name).or_else(|| self.file.value(name)).map(trim)
@@ -163,7 +173,8 @@ impl Settings {
     /// The strongest one first.
     fn static_layers(&self) -> impl Iterator<Item = &Properties> {
         let own = [&self.overrides, &self.file];
-        self.of_controllers.iter().chain(own).chain(self.of_java.iter().rev())
+        let below = self.of_java.iter().rev().chain(&self.of_machine);
+        self.of_controllers.iter().chain(own).chain(below)
     }
 
     /// The text that counts, and its layer; defaults left out.

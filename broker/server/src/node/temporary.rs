@@ -24,7 +24,7 @@ use crate::start_error::{StartError, to_start_error};
 pub const OPTION: &str = "--temporary";
 
 /// One partition for each internal topic, and no delay for a new group, let a test read its first record at once.
-const SETTINGS: [(&str, &str); 11] = [
+const SETTINGS: [(&str, &str); 12] = [
     ("process.roles", "broker,controller"),
     ("controller.listener.names", "CONTROLLER"),
     ("offsets.topic.num.partitions", "1"),
@@ -33,6 +33,7 @@ const SETTINGS: [(&str, &str); 11] = [
     ("transaction.state.log.replication.factor", "1"),
     ("transaction.state.log.min.isr", "1"),
     ("group.initial.rebalance.delay.ms", "0"),
+    ("log.flush.before.ack", "false"),
     ("log.scrub.interval.ms", "-1"),
     ("num.network.threads", "1"),
     ("num.io.threads", "1"),

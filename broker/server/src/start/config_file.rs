@@ -3,8 +3,9 @@
 
 use std::path::Path;
 
-use broker_common::config::{KafkaConfig, Settings};
+use broker_common::config::{ConfigError, KafkaConfig, Settings};
 use proto::java::properties::Properties;
+use proto_runtime::process::folders::is_tmpfs;
 use proto_security::secrets;
 use proto_status::check::{Problem, ProblemKind};
 use proto_status::tool::sample;
@@ -26,5 +27,16 @@ pub(super) fn read(file: &Path, overrides: &[String]) -> Result<KafkaConfig, Pro
     let settings = Settings::new(properties, overrides)?.expand_variables()?;
     let settings =
         settings.with_zookeeper_properties().map_err(|e| ProblemKind::Setting.on_machine(e))?;
-    Ok(KafkaConfig::new(settings)?)
+    Ok(skip_syncs_in_memory(KafkaConfig::new(settings)?)?)
+}
+
+/// No sync lets a folder in memory survive a power cut, and a journal would only take more of that memory.
+fn skip_syncs_in_memory(config: KafkaConfig) -> Result<KafkaConfig, ConfigError> {
+    const KEY: &str = "log.flush.before.ack";
+
+    let is_in_memory = config.log_dirs.iter().all(|dir| is_tmpfs(Path::new(dir)));
+    if config.settings.is_set(KEY) || !is_in_memory {
+        return Ok(config);
+    }
+    KafkaConfig::new(config.settings.with_machine_default(KEY, "false"))
 }

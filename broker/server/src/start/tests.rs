@@ -14,15 +14,16 @@ fn says_what_a_power_cut_takes() {
     };
     for (lines, said) in [
         ("", "the last half minute are lost, those of acks=all too"),
-        ("log.flush.before.ack=true", "nothing that acks=all has"),
         ("log.flush.interval.messages=1", "nothing that was acknowledged"),
         ("log.flush.interval.messages=500", "up to 500 records"),
         // no scheduler checks for logs that are due
         ("log.flush.interval.ms=1000", "the last half minute"),
         ("log.flush.interval.ms=1000\nlog.flush.scheduler.interval.ms=3000", "up to 3000 ms"),
     ] {
-        assert!(line(lines).contains(said), "{lines}: {}", line(lines));
+        let line = line(&format!("log.flush.before.ack=false\n{lines}"));
+        assert!(line.contains(said), "{lines}: {line}");
     }
+    assert!(line("").contains("nothing that acks=all has"), "{}", line(""));
 }
 
 #[test]

@@ -77,9 +77,11 @@ pub(crate) fn start() -> Server {
     start_with("")
 }
 
-/// A configuration with these lines.
+/// A configuration with these lines. The tests expect exact high watermarks after each step, so no record waits for a sync.
 pub(crate) fn config(lines: &str) -> KafkaConfig {
-    let text = format!("zookeeper.connect=x:1\nlisteners=PLAINTEXT://127.0.0.1:0\n{lines}");
+    let first =
+        "zookeeper.connect=x:1\nlisteners=PLAINTEXT://127.0.0.1:0\nlog.flush.before.ack=false";
+    let text = format!("{first}\n{lines}");
     let file = Properties::parse("f", text.as_bytes()).unwrap();
     KafkaConfig::new(Settings::new(file, &[]).unwrap()).unwrap()
 }

@@ -56,6 +56,14 @@ impl Machines {
         this
     }
 
+    /// As [`Self::with_replicas`], but a power cut can take the ends of these logs.
+    fn with_unsynced_replicas(ids: &[i32]) -> Self {
+        let mut this = Self::new();
+        ids.iter().for_each(|id| this.start(*id, &["log.flush.before.ack=false"]));
+        this.create_topic(ids);
+        this
+    }
+
     fn add_replicas(&mut self, ids: &[i32]) {
         ids.iter().for_each(|id| self.start(*id, &[]));
         self.create_topic(ids);
@@ -260,7 +268,7 @@ fn is_kept_below(dir: &Path, text: &str) -> bool {
 
 #[test]
 fn older_card_does_not_decide_after_a_power_cut() {
-    let mut machines = Machines::with_replicas(&[1, 2, 3]);
+    let mut machines = Machines::with_unsynced_replicas(&[1, 2, 3]);
     copy(&machines.disk(3), &machines.aside());
     machines.write(10);
     machines.cut_power();
@@ -301,7 +309,7 @@ fn folder_of_a_former_topic_counts_as_a_missing_log() {
 
 #[test]
 fn stop_before_the_registration_does_not_hide_a_power_cut() {
-    let mut machines = Machines::with_replicas(&[1, 2]);
+    let mut machines = Machines::with_unsynced_replicas(&[1, 2]);
     machines.cut_power();
     machines.lose_tail(1, 3);
     machines.start_and_stop_unregistered(1);
@@ -313,7 +321,7 @@ fn stop_before_the_registration_does_not_hide_a_power_cut() {
 
 #[test]
 fn stop_before_the_registration_does_not_hide_a_shortened_log() {
-    let mut machines = Machines::with_replicas(&[1, 2]);
+    let mut machines = Machines::with_unsynced_replicas(&[1, 2]);
     machines.stop(&[2, 1]);
     machines.lose_tail(1, 3);
     machines.start_and_stop_unregistered(1);
@@ -339,7 +347,7 @@ fn older_card_of_the_only_replica_is_reported() {
 
 #[test]
 fn new_card_after_a_power_cut_catches_up() {
-    let mut machines = Machines::with_replicas(&[1, 2, 3]);
+    let mut machines = Machines::with_unsynced_replicas(&[1, 2, 3]);
     machines.cut_power();
     machines.lose_tail(1, 3);
     fs::remove_dir_all(machines.disk(3)).unwrap();
@@ -349,7 +357,7 @@ fn new_card_after_a_power_cut_catches_up() {
 
 #[test]
 fn two_of_three_continue_when_a_card_has_died_in_the_power_cut() {
-    let mut machines = Machines::with_replicas(&[1, 2, 3]);
+    let mut machines = Machines::with_unsynced_replicas(&[1, 2, 3]);
     machines.cut_power();
     machines.lose_tail(1, 3);
     [1, 2].into_iter().for_each(|id| machines.start(id, &["unclean.recovery.timeout.ms=1000"]));
@@ -359,7 +367,7 @@ fn two_of_three_continue_when_a_card_has_died_in_the_power_cut() {
 
 #[test]
 fn unclean_election_takes_the_most_complete_log() {
-    let mut machines = Machines::with_replicas(&[1, 2, 3]);
+    let mut machines = Machines::with_unsynced_replicas(&[1, 2, 3]);
     machines.cut_power();
     machines.lose_tail(1, 3);
     [1, 2].into_iter().for_each(|id| machines.start(id, &["unclean.recovery.timeout.ms=-1"]));

@@ -23,9 +23,13 @@ struct Counted {
 }
 
 impl Counted {
-    fn start(dir: &Path, count: i32) -> Self {
+    fn start(dir: &Path, count: i32, syncs: bool) -> Self {
         let (meter, zookeeper) = (CostMeter::new(dir), ZkConfig::new(&dir.join("zk")).start_ours());
-        let lines = ["log.retention.ms=-1", &format!("min.insync.replicas={count}")];
+        let lines = [
+            "log.retention.ms=-1",
+            &format!("min.insync.replicas={count}"),
+            &format!("log.flush.before.ack={syncs}"),
+        ];
         let connect = zookeeper.connect_string();
         let config = |id: i32| BrokerConfig::new(&dir.join(id.to_string()), id, &connect, &lines);
         let configs: Vec<_> = (1..=count).map(config).collect();
@@ -61,7 +65,7 @@ fn append(leader: &mut RawKafka) -> ErrorCode {
 #[test]
 fn produce_and_fetch_stay_within_their_budgets() {
     let dir = tempfile::tempdir().unwrap();
-    let mut one = Counted::start(dir.path(), 1);
+    let mut one = Counted::start(dir.path(), 1, false);
     let budget = Budget { allocations: 12.0, system_calls: 7.0 };
     one.check("produce", budget, |leader| assert_eq!(append(leader), ErrorCode::NONE));
 
@@ -81,7 +85,16 @@ fn produce_and_fetch_stay_within_their_budgets() {
 fn replicated_produce_stays_within_its_budget() {
     let dir = tempfile::tempdir().unwrap();
     let budget = Budget { allocations: 75.0, system_calls: 21.5 };
-    Counted::start(dir.path(), 3).check("produce to three", budget, |leader| {
+    Counted::start(dir.path(), 3, false).check("produce to three", budget, |leader| {
+        assert_eq!(append(leader), ErrorCode::NONE);
+    });
+}
+
+#[test]
+fn synced_produce_stays_within_its_budget() {
+    let dir = tempfile::tempdir().unwrap();
+    let budget = Budget { allocations: 27.0, system_calls: 25.0 };
+    Counted::start(dir.path(), 1, true).check("synced produce", budget, |leader| {
         assert_eq!(append(leader), ErrorCode::NONE);
     });
 }
@@ -89,7 +102,7 @@ fn replicated_produce_stays_within_its_budget() {
 #[test]
 fn follower_fetches_the_last_append_without_a_switch_of_threads() {
     let dir = tempfile::tempdir().unwrap();
-    let mut two = Counted::start(dir.path(), 2);
+    let mut two = Counted::start(dir.path(), 2, false);
     two.brokers.pop().unwrap().kill();
 
     let behind = FetchRequest { replica_id: 2, ..fetch(TOPIC, 0) };

@@ -2,12 +2,10 @@
 //! exist, memory that comes back. And what is on the disk when it is acknowledged, and the smallest limits.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
-use std::path::Path;
-
 use broker_common::config::def::{Status, ValueRule};
 use broker_common::config::keys::broker_keys;
 use bytes::Bytes;
-use harness::broker::{BrokerConfig, Cluster, Load, RawKafka, create_on, produce};
+use harness::broker::{BrokerConfig, Cluster, Load, RawKafka, produce};
 use harness::proc::wait_until;
 use harness::zk::{Kind, ZkConfig};
 use proto::kafka::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
@@ -132,52 +130,6 @@ fn memory_of_large_requests_is_given_back() {
         assert_ne!(code, ErrorCode::NONE);
     }
     wait_until("the memory to be given back", || broker.resident_kb() < before + MAX_KB);
-}
-
-/// Up to where a partition is on the disk, by the file that says so.
-fn synced(dir: &Path, topic: &str) -> i64 {
-    let file = dir.join("recovery-point-offset-checkpoint");
-    let text = std::fs::read_to_string(file).unwrap_or_default();
-    let line = text.lines().find_map(|line| {
-        let rest = line.strip_prefix(topic)?;
-        rest.strip_prefix(" 0 ")
-    });
-    line.map_or(0, |offset| offset.parse().unwrap())
-}
-
-#[test]
-fn flush_before_ack_syncs_all_replicas() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let connect = server.connect_string();
-    let settings = [
-        "log.flush.before.ack=true",
-        "log.initial.task.delay.ms=100",
-        // the records are of 1970
-        "log.retention.ms=-1",
-        "log.flush.offset.checkpoint.interval.ms=100",
-    ];
-    let broker = |id| {
-        let dir = dir.path().join(format!("kafka-{id}"));
-        let config = BrokerConfig::new(&dir, id, &connect, &settings);
-        (config.start(), config)
-    };
-    let brokers = [broker(1), broker(2)];
-    let mut client = RawKafka::connect(brokers[0].1.addr()).unwrap();
-    wait_until("both brokers", || {
-        let made = client.call(5, &create_on("t", [vec![1, 2]])).unwrap();
-        matches!(made.topics[0].error_code, ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS)
-    });
-    client.await_leaders("t");
-    for offset in 0..20 {
-        let answer = client.append("t", record());
-        assert_eq!((answer.error_code, answer.base_offset), (ErrorCode::NONE, offset));
-    }
-    for (process, config) in &brokers {
-        assert!(process.log().contains("log.flush.before.ack=true"));
-        wait_until("the checkpoint", || synced(&config.log_dir(), "t") == 20);
-    }
-    assert_eq!(client.read_to_end("t", 0).len(), 20);
 }
 
 /// Keys whose smallest legal value asks Apache's broker too to refuse all clients, or to drop what they wrote.

@@ -20,6 +20,7 @@ mod diagnostics;
 mod dirs;
 mod disk_errors;
 mod disk_limit;
+mod durability;
 mod exporter;
 mod firewall;
 mod former_session;

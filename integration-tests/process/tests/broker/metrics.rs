@@ -228,7 +228,9 @@ fn the_time_of_requests_is_split_by_where_it_went() {
     let port = Port::reserve();
     let metrics = format!("metrics.http.port={}", port.number());
     let dir = dir.path().join("broker");
-    let broker = BrokerConfig::new(&dir, 0, &zookeeper.connect_string(), &[&metrics]);
+    // The wait for a sync counts as remote time.
+    let lines = [&metrics, "log.flush.before.ack=false"];
+    let broker = BrokerConfig::new(&dir, 0, &zookeeper.connect_string(), &lines);
     let _broker = broker.start();
     let mut load = KafkaLoad::prepare(broker.addr(), "topic").unwrap();
     load.produce(1000, 1, Until::Time(Duration::from_millis(100))).unwrap();

@@ -228,6 +228,8 @@ fn leader_that_lost_power_waits_for_a_complete_replica() {
     let log = logs.join(format!("{TOPIC}-0/00000000000000000000.log"));
     let log = fs::OpenOptions::new().write(true).open(log).unwrap();
     log.set_len(log.metadata().unwrap().len() / 2).unwrap();
+    // The journal would bring the records back.
+    fs::write(logs.join("sync-journal"), "damaged").unwrap();
     is_another_boot(&logs);
 
     ours.start(1);

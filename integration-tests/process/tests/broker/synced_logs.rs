@@ -23,7 +23,7 @@ use tempfile::TempDir;
 const TOPIC: &str = "kept";
 const KEY: &str = "log.flush.before.ack=true";
 const NO_KEY: &str = "log.flush.before.ack=false";
-const NOTE: &str = "00000000000000000000.synced.deleted";
+const NOTE: &str = "00000000000000000000.durable.deleted";
 const LINES: [&str; 4] = [
     // The session of a machine that is off has to outlast the stop of the other replica.
     "zookeeper.session.timeout.ms=600000",
@@ -208,7 +208,7 @@ impl Site {
 
 #[test]
 fn key_that_is_added_after_a_power_cut_makes_no_log_complete() {
-    for line in [KEY, "log.flush.interval.messages=1"] {
+    for line in [KEY, &format!("{NO_KEY}\nlog.flush.interval.messages=1")] {
         let mut site = Site::start(NO_KEY);
         site.lose_record();
         site.start_broker(1, line);
@@ -266,7 +266,7 @@ fn run_without_the_key_ends_the_note() {
 
 #[test]
 fn removal_of_the_topics_key_ends_the_note() {
-    let mut site = Site::start("log.flush.interval.messages=1");
+    let mut site = Site::start(&format!("{NO_KEY}\nlog.flush.interval.messages=1"));
     site.await_note(true);
     site.set_flush_messages("1000");
     site.await_note(false);
@@ -303,16 +303,16 @@ fn log_stays_complete_in_another_log_directory() {
     site.assert_leads_without_other_replica(KEY);
 }
 
-/// The first start after an upgrade from 1.5.0 has only the key to judge by.
+/// The key is the default, so it says nothing about a folder of Apache's broker or of an earlier release.
 #[test]
-fn key_decides_without_any_note() {
-    let mut site = Site::start(KEY);
-    site.cut_power();
-    fs::remove_file(site.folder().join(NOTE)).unwrap();
+fn key_proves_nothing_without_any_note() {
+    let mut site = Site::start(NO_KEY);
+    site.lose_record();
     for dir in site.log_dirs() {
         fs::remove_file(dir.join("sync-notes")).unwrap();
     }
-    site.assert_leads_without_other_replica(KEY);
+    site.start_broker(1, KEY);
+    site.assert_waits_and_loses_nothing();
 }
 
 #[test]

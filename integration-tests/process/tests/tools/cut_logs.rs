@@ -26,7 +26,11 @@ fn produce(config: &BrokerConfig, lines: &str) {
 fn consumers_continue_where_a_log_was_cut() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
-    let lines = ["offsets.topic.replication.factor=1", "group.initial.rebalance.delay.ms=0"];
+    let lines = [
+        "offsets.topic.replication.factor=1",
+        "group.initial.rebalance.delay.ms=0",
+        "log.flush.before.ack=false",
+    ];
     let config = BrokerConfig::new(&dir.path().join("b"), 1, &zookeeper.connect_string(), &lines);
     let consume = |line: &str| run(tool(&config, &format!("console-consumer {line}")), b"");
     let mut broker = config.start();

@@ -168,7 +168,7 @@ fn name_of_a_deleted_topic_is_free_and_each_deletion_is_kept() {
     machines.recover(&format!("{RESTORE} --topic-id {}", machines.deleted_ids()[0]));
     assert!(is_kept_below(&machines.disk(1), "order-0019"));
     machines.recover("--all-topics --remove-copies --execute");
-    assert!(!is_kept_below(&machines.disk(1), "order-0019"));
+    wait_until("the journal to end", || !is_kept_below(&machines.disk(1), "order-0019"));
     machines.assert_records(&[1], 10);
 
     machines.delete_topic();

@@ -23,6 +23,7 @@
 #   scripts/soak.sh ordinary [N]         N days (1) of clean stops, late starts and other ordinary events, with budgets for waits
 #   scripts/soak.sh topics [N]           real brokers with damage, absences and compactions: N topics (200) must end whole
 #   scripts/soak.sh false-alarms [N]     Apache's 2.7 and 3.9 write N topics (24), in which our scrub must find nothing
+#   scripts/soak.sh cuts [N]             N power cuts (100) of three machines, with and without gathering, must lose nothing; needs root
 #   scripts/soak.sh sequences [N]        N random calls (2500) go to Kafka 4.4 and our nodes, and as many to 3.9 and our brokers
 #   scripts/soak.sh deploy [MINUTES]     random days of a cluster of deploy.sh, with interruptions; 0 minutes is one sequence
 #   scripts/soak.sh failover             the times to fail over, on the machines of the endurance test
@@ -33,7 +34,7 @@ set -uo pipefail
 
 only=
 case ${1:-} in
-  histories | endurance | nodes | operator | deploy | failover | plateau | ordinary | topics | false-alarms | sequences)
+  histories | endurance | nodes | operator | deploy | failover | plateau | ordinary | topics | false-alarms | cuts | sequences)
     only=$1
     shift
     ;;
@@ -44,7 +45,7 @@ case ${1:-60} in
     exit 0
     ;;
   *[!0-9]*)
-    echo "usage: scripts/soak.sh [histories | endurance | nodes | operator | deploy | failover] [MINUTES], or scripts/soak.sh {plateau | ordinary | topics | false-alarms | sequences} [N]" >&2
+    echo "usage: scripts/soak.sh [histories | endurance | nodes | operator | deploy | failover] [MINUTES], or scripts/soak.sh {plateau | ordinary | topics | false-alarms | cuts | sequences} [N]" >&2
     exit 2
     ;;
 esac
@@ -58,7 +59,7 @@ if [ "$only" = plateau ]; then
   need_python
   exec python3 integration-tests/plateau/run.py "${1:-60}"
 fi
-if [ "$only" = ordinary ] || [ "$only" = topics ] || [ "$only" = false-alarms ]; then
+if [ "$only" = ordinary ] || [ "$only" = topics ] || [ "$only" = false-alarms ] || [ "$only" = cuts ]; then
   [ -n "${TEST_PREFIX:-}${TEST_BIN_DIR:-}" ] || need_rust
   need_python
   exec python3 integration-tests/endurance/run.py "$only" "$@"

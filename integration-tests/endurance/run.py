@@ -1,6 +1,6 @@
 """Runs plans of slow disks, slow links and faults on our servers and on Apache's, and compares what their clients see.
 
-`scripts/soak.sh` calls it for `endurance`, `nodes`, `operator`, `ordinary`, `topics` and `false-alarms`.
+`scripts/soak.sh` calls it for `endurance`, `nodes`, `operator`, `ordinary`, `topics`, `false-alarms` and `cuts`.
 integration-tests/README.md describes the test and its variables.
 """
 
@@ -30,6 +30,7 @@ from topics import plans as topic_plans
 # Every wait of a trial has a limit. This one ends a trial that hangs nevertheless.
 MAX_PLAN_S = 3600
 SHORT_PLAN_LIMIT_MB = 4
+CUTS, DEFAULT_CUTS = "cuts", 100
 
 
 class PlanRun:
@@ -133,6 +134,14 @@ def run_topics(kind: str, count: int | None) -> bool:
     return complaints.report_sum(run_plans(iter([plan]), programs.install_python(), {"ours": order}, complaints))
 
 
+def run_cuts(count: int) -> bool:
+    """Cuts the power this often in each of two plans, of which one gathers. Returns whether both have passed."""
+    order = {"servers": programs.find_servers("ours"), "java_clients": programs.build_java_clients(), "cuts": count}
+    first = next(draw_seeds(0))
+    plans = (complaints.Plan(CUTS, count, seed) for seed in [first, first + 1])
+    return complaints.report_sum(run_plans(plans, programs.install_python(), {"ours": order}, complaints))
+
+
 def run_ordinary_days(side: str, count: int) -> bool:
     """Runs plans without an accident on one side, and returns whether all have passed."""
     servers = programs.find_servers(side)
@@ -162,13 +171,13 @@ def draw_seeds(minutes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("minutes", help="the time in which further plans begin (0 is one plan), a plan's name, or a list of operations")
-    parser.add_argument("topics", nargs="?", type=int, help="the number of topics in the plans topics and false-alarms, or of ordinary plans")
+    parser.add_argument("topics", nargs="?", type=int, help="the number of topics in the plans topics and false-alarms, of ordinary plans, or of cuts")
     modes = parser.add_mutually_exclusive_group()
     modes.add_argument("--operator", action="store_true", help="run an operator's plans, on our servers alone")
     modes.add_argument("--nodes", action="store_true", help="run plans for combined nodes, on our servers alone")
     options = parser.parse_args()
     minutes = options.minutes
-    names_of_plans = [*NAMED_PLANS, *topic_plans.DEFAULT_TOPICS, ordinary_plans.NAME]
+    names_of_plans = [*NAMED_PLANS, *topic_plans.DEFAULT_TOPICS, ordinary_plans.NAME, CUTS]
     is_short = minutes == SHORT_PLAN.name
     is_named = (is_short or schedule.is_list_of_kinds(minutes)) if options.operator else minutes in names_of_plans
     side = os.environ.get("ENDURANCE_SIDE") or ("ours" if is_named or options.nodes else "both")
@@ -192,6 +201,8 @@ def main():
         sys.exit(not run_failovers(sides))
     if minutes == ordinary_plans.NAME:
         sys.exit(not all([run_ordinary_days(side, options.topics or 1) for side in sides]))
+    if minutes == CUTS:
+        sys.exit(not run_cuts(options.topics or DEFAULT_CUTS))
     if minutes in topic_plans.DEFAULT_TOPICS:
         sys.exit(not run_topics(minutes, options.topics))
     names = iter([minutes]) if is_named else draw_seeds(int(minutes))

@@ -15,6 +15,7 @@ import time
 import traceback
 
 import cluster
+import cuts
 import damage
 import disk_limit
 import failover
@@ -145,6 +146,8 @@ def main():
         order = json.loads((folder / "order.json").read_text())
         if "scripts" in order:
             result = shift.run_plan(folder, order)
+        elif "cuts" in order:
+            result = cuts.run_plan(folder, order)
         elif "go_clients" in order:
             result = course.run_plan(folder, order)
         elif "topics" in order:

@@ -6,13 +6,13 @@ use broker_common::names::TopicPartition;
 use proto::java::config_lint::Stray;
 use proto::java::properties::nearest_key;
 use proto::java::text::trim;
-use serde_json::Value;
+use serde_json::{Deserializer, Value};
 
 use crate::errors::Failure;
 
 /// The file's text. Its `version` is 1, or is not there.
 pub fn parse(text: &str) -> Result<Value, Failure> {
-    let json: Value = serde_json::from_str(text).map_err(|error| {
+    let json: Value = serde_json::from_str(without_trailing_text(text)).map_err(|error| {
         let why = explain_parse_error(text, &error);
         Failure(format!("The input string is not a valid JSON: {why}"))
     })?;
@@ -23,6 +23,23 @@ pub fn parse(text: &str) -> Result<Value, Failure> {
         }
         Some(other) => Err(Failure::new(format!("Not supported version field value {other}"))),
     }
+}
+
+/// Removes the text after the document, which Java ignores: `--execute` prints such text after the plan for a rollback. A second
+/// document stays, and so fails the file, because either of the two may be meant.
+fn without_trailing_text(text: &str) -> &str {
+    let mut documents = Deserializer::from_str(text).into_iter::<Value>();
+    let Some(Ok(_)) = documents.next() else { return text };
+
+    let (document, rest) = text.split_at(documents.byte_offset());
+    let has_second = rest.match_indices(['{', '[']).any(|(at, _)| begins_with_json(&rest[at..]));
+    if has_second { text } else { document }
+}
+
+/// Whether the text begins with a document, or is one that was cut off.
+fn begins_with_json(text: &str) -> bool {
+    let first = Deserializer::from_str(text).into_iter::<Value>().next();
+    first.is_some_and(|first| first.err().is_none_or(|error| error.is_eof()))
 }
 
 /// The parser's message with its place, and what to write where people often write something else.
@@ -40,6 +57,9 @@ fn explain_parse_error(text: &str, error: &serde_json::Error) -> String {
     let rest = String::from_utf8_lossy(rest);
     let stray = Stray::find(&String::from_utf8_lossy(line));
     let advice = match (stray, rest.chars().next()) {
+        _ if error.to_string().starts_with("trailing characters") => {
+            ": the file has a second document".to_owned()
+        }
         (Some(stray), _) => format!(": the line has {stray}"),
         (None, Some('\'')) => ": JSON has double quotes".to_owned(),
         (None, Some('/' | '#')) => ": JSON has no comments".to_owned(),
@@ -132,7 +152,7 @@ mod tests {
         for (text, part) in [
             ("{\"a\":[1,]}", "trailing comma at line 1 column 9"),
             ("\n{'a':1}", "at line 2 column 2: JSON has double quotes"),
-            ("{} // back", "column 4: JSON has no comments"),
+            ("{ // back\n}", "column 3: JSON has no comments"),
             ("{\"a\":\n# x\n1}", "line 2 column 1: JSON has no comments"),
             ("{\u{201c}a\u{201d}:1}", "a curly quote (U+201C)"),
             ("{\u{a0}\"a\":1}", "a no-break space (U+00A0)"),
@@ -144,6 +164,19 @@ mod tests {
                 why.starts_with("The input string is not a valid JSON: ") && why.contains(part),
                 "{text}: {why}"
             );
+        }
+    }
+
+    #[test]
+    fn text_may_follow_the_document_but_no_second_one() {
+        for rest in
+            ["\n\nSave this for the rollback\n", " // back", "\n[2027-01-10] WARN {t=UNKNOWN}"]
+        {
+            assert_eq!(parse(&format!(r#"{{"a":1}}{rest}"#)).unwrap()["a"], 1, "{rest}");
+        }
+        for rest in ["{}", "\nProposed\n{\"a\":2}\nEnd", "\n[1]", "\n{\"a\":", ",{\"b\":2}]}"] {
+            let why = parse(&format!(r#"{{"a":1}}{rest}"#)).unwrap_err().0;
+            assert!(why.ends_with("the file has a second document"), "{rest}: {why}");
         }
     }
 

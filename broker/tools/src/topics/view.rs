@@ -51,6 +51,8 @@ impl PartitionView {
             || options.unavailable_partitions
             || options.under_min_isr_partitions
             || options.at_min_isr_partitions;
+        // A broker demands no more replicas than the partition has.
+        let min_isr = min_isr.map(|min| min.min(self.replicas.len()));
         let dead = self.leader.is_none_or(|l| !live.contains(&l));
         let too_few = self.leader.is_none() || min_isr.is_some_and(|min| self.isr.len() < min);
         !only
@@ -163,6 +165,24 @@ mod tests {
     fn shown(flags: &[&str], style: Style) -> String {
         let options = Options::parse(flags.iter().map(|flag| (*flag).to_owned())).unwrap();
         view().format_lines(&options, &[0], style).join("\n")
+    }
+
+    #[test]
+    fn minimum_is_limited_to_the_replicas() {
+        let partition = |isr: &[i32]| PartitionView {
+            leader: Some(0),
+            replicas: vec![0, 1],
+            isr: isr.to_vec(),
+            ..PartitionView::default()
+        };
+        for (flag, listed) in [
+            ("--under-min-isr-partitions", [true, false]),
+            ("--at-min-isr-partitions", [false, true]),
+        ] {
+            let options = Options::parse([flag.to_owned()]).unwrap();
+            let is_listed = |isr| partition(isr).is_asked_for(&options, &[0, 1], Some(3));
+            assert_eq!([is_listed(&[0]), is_listed(&[0, 1])], listed, "{flag}");
+        }
     }
 
     #[test]

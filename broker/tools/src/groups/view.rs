@@ -167,7 +167,7 @@ pub(super) fn format_members(
     out
 }
 
-/// Partitions of each topic, in the order of their text, as Java sorts them.
+/// Partitions of each topic, in the order of their text, as Kafka 2.7 prints them. 3.9 leaves the topics out.
 fn format_assignment(assigned: &[TopicPartition]) -> String {
     if assigned.is_empty() {
         return MISSING.to_owned();
@@ -182,7 +182,7 @@ fn format_assignment(assigned: &[TopicPartition]) -> String {
             let mine = assigned.iter().filter(|(t, _)| t == *topic);
             let mut partitions: Vec<String> = mine.map(|(_, p)| p.to_string()).collect();
             partitions.sort();
-            format!("({})", partitions.join(","))
+            format!("{topic}({})", partitions.join(","))
         })
         .collect();
     groups.sort();
@@ -285,7 +285,7 @@ mod tests {
     #[test]
     fn an_assignment_sorts_as_text() {
         let assigned = [("b", 10), ("b", 9), ("a", 1)].map(|(t, p)| (t.into(), p));
-        assert_eq!(format_assignment(&assigned), "(1), (10,9)");
+        assert_eq!(format_assignment(&assigned), "a(1), b(10,9)");
         assert_eq!(format_assignment(&[]), "-");
     }
 }

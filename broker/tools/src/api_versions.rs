@@ -8,6 +8,7 @@ use kafka_record_tools::errors::Failure;
 use kafka_record_tools::shared::options::{
     ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool,
 };
+use kafka_record_tools::shared::status::note_failure;
 use proto::kafka::{ApiKey, VersionRange};
 use proto_client::kafka_client::{Cluster, Target};
 
@@ -60,7 +61,10 @@ pub(crate) async fn describe_brokers(cluster: &Cluster, state: &str) -> BTreeMap
     for broker in brokers {
         let served = cluster.connect(Target::Broker(broker.node_id)).await;
         let served = served.map_or_else(
-            |error| format!("ERROR: {error}"),
+            |error| {
+                note_failure();
+                format!("ERROR: {error}")
+            },
             |connection| format_versions(connection.versions()),
         );
         let rack = broker.rack.as_deref().unwrap_or("null");

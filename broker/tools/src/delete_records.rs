@@ -13,6 +13,7 @@ use kafka_record_tools::shared::json_file;
 use kafka_record_tools::shared::options::{
     ALWAYS, BOOTSTRAP_SERVER, COMMAND_CONFIG, Parser, connect, run_tool,
 };
+use kafka_record_tools::shared::status::report_failure;
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::offsets::delete_records;
 
@@ -59,7 +60,8 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         match begin {
             Ok(begin) => println!("{name}\tlow_watermark: {begin}"),
             Err(code) => {
-                println!("{name}\terror: {}{}", errors::format_exception(code), advice_for(code))
+                let why = errors::format_exception(code);
+                report_failure(format!("{name}\terror: {why}{}", advice_for(code)));
             }
         }
     }

@@ -12,6 +12,7 @@ use kafka_record_tools::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, TopicFilter, connect, on_standard_error, parse,
     split_list,
 };
+use kafka_record_tools::shared::status::note_failure;
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, list_offsets};
 
 const ABOUT: &str = "An interactive shell for getting topic-partition offsets.";
@@ -110,10 +111,11 @@ async fn execute(options: &Options) -> Result<(), Failure> {
             }
             // no record is so young
             Ok(_) => {}
-            Err(code) => eprintln!(
-                "Skip getting offsets for topic-partition {name} due to error: {}",
-                errors::format_exception(code)
-            ),
+            Err(code) => {
+                let why = errors::format_exception(code);
+                note_failure();
+                eprintln!("Skip getting offsets for topic-partition {name} due to error: {why}");
+            }
         }
     }
 

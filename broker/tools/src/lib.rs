@@ -273,10 +273,7 @@ pub fn run(name: &str, args: Vec<String>) -> i32 {
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime {
-        Ok(runtime) => match runtime.block_on(run(args)) {
-            0 if shared::listing::has_incomplete_list() => 1,
-            code => code,
-        },
+        Ok(runtime) => shared::status::exit_code(runtime.block_on(run(args))),
         Err(error) => {
             eprintln!("{name}: {error}");
             1

@@ -93,7 +93,6 @@ def delete_records(site, rng):
         file = site.write_json([{"topic": topic, "partition": partition[1], "offset": start}])
 
         def attempt():
-            # As Apache's tool, this one prints the error of a partition and exits with 0.
             if f"low_watermark: {start}" not in (output := site.kafka_once("delete-records", "--offset-json-file", file)):
                 raise CommandFailed(f"the records of {partition} are not deleted: {output}")
 

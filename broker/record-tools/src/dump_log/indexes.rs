@@ -9,6 +9,7 @@ use broker_common::log_files::{AbortedTxn, EpochEntry, ProducerEntry};
 use super::records::LogFile;
 use super::{Options, Stop, absolute, base_offset_of, read};
 use crate::errors::Failure;
+use crate::shared::status::note_failure;
 
 type Pairs = Vec<(i64, i64)>;
 
@@ -257,6 +258,7 @@ pub(super) fn dump_producer_snapshot(path: &Path, out: &mut impl Write) -> Resul
         Ok(producers) => producers,
         Err(why) => {
             out.flush()?;
+            note_failure();
             eprintln!("{}: Snapshot is corrupt: {why}", path.display());
             return Ok(());
         }

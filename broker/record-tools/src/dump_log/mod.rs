@@ -14,6 +14,7 @@ use self::indexes::Indexes;
 use self::records::{Decoder, Shown};
 use crate::errors::Failure;
 use crate::shared::options::{ALWAYS, Parser, run_tool, split_list};
+use crate::shared::status::note_failure;
 
 const ABOUT: &str = "This tool helps to parse a log file and dump its contents to the console, useful for debugging a \
                      seemingly corrupt log segment.";
@@ -132,6 +133,7 @@ fn dump(options: &Options) -> Result<(), Stop> {
             }
             _ => {
                 out.flush()?;
+                note_failure();
                 eprintln!("Ignoring unknown file {name}");
             }
         }

@@ -22,6 +22,7 @@ use proto_client::kafka_client::{CallError, Cluster, Connection, Target};
 use proto_runtime::format::text::format_first_names;
 use proto_runtime::process::console::env_var;
 
+use super::status::note_failure;
 use crate::errors::Failure;
 
 /// Time to wait for the topics of a broker's logs. Logs can also outlive their topic.
@@ -33,6 +34,11 @@ static HAS_INCOMPLETE_LIST: AtomicBool = AtomicBool::new(false);
 /// Whether this process has used a list that is known to be incomplete. The tool prints what it has, and then fails.
 pub fn has_incomplete_list() -> bool {
     HAS_INCOMPLETE_LIST.load(Ordering::Acquire)
+}
+
+fn note_incomplete_list() {
+    HAS_INCOMPLETE_LIST.store(true, Ordering::Release);
+    note_failure();
 }
 
 /// The partitions of which a broker has logs.
@@ -76,7 +82,7 @@ pub async fn fetch_all_topics(cluster: &Cluster) -> Result<MetadataResponse, Cal
         }
 
         if clock.uptime_ms() >= TOPICS_WAIT_MS {
-            HAS_INCOMPLETE_LIST.store(true, Ordering::Release);
+            note_incomplete_list();
             eprintln!(
                 "Error: {} lists no topics, but has logs of {}. The controller has not sent it the topics yet, or \
                  ZooKeeper no longer has them.",
@@ -153,7 +159,7 @@ pub async fn ask_coordinators<T>(
     };
 
     if leaderless > 0 {
-        HAS_INCOMPLETE_LIST.store(true, Ordering::Release);
+        note_incomplete_list();
         eprintln!(
             "Error: {leaderless} partition(s) of {topic} have no leader, so their {items} are missing. Start the brokers that \
              have their replicas. {COMMAND} shows the other choices."

@@ -14,3 +14,4 @@ pub(crate) mod output;
 pub(crate) mod producing;
 pub mod settings;
 pub mod znodes;
+pub mod status;

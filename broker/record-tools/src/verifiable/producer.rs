@@ -17,6 +17,7 @@ use crate::shared::producing::{
     Pace, Sent, connect, flush, make_records, producer_options, send_all,
 };
 use crate::shared::settings::Settings;
+use crate::shared::status::note_failure;
 
 const ABOUT: &str = "This tool produces increasing integers to the specified topic and prints JSON metadata to stdout on each \
             \"send\" request, making externally visible which messages have been acked and which have not.";
@@ -132,6 +133,7 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
     let ended = sent.err();
     let flushed = timeout(interrupt.left_of(CLOSE_TIME), flush(&mut producer, &mut tell));
     if interrupt.finish("the results of the last records", flushed).await.is_err() {
+        note_failure();
         tracing::warn!("The last records have no result. They may or may not be stored.");
     }
     print_event("shutdown_complete", &[]);
@@ -143,5 +145,5 @@ async fn produce(options: &Options) -> Result<i32, Failure> {
         ("avg_throughput", json!(acked as f64 / seconds).to_string()),
     ];
     print_event("tool_data", &fields);
-    Ok(ended.unwrap_or(0))
+    Ok(ended.unwrap_or(i32::from(lost > 0)))
 }

@@ -15,6 +15,7 @@ use kafka_record_tools::errors;
 use kafka_record_tools::errors::Failure;
 use kafka_record_tools::shared::controllers::{self, Controllers, NEEDS_BROKER};
 use kafka_record_tools::shared::options::{Tool, connect, on_standard_error, parse};
+use kafka_record_tools::shared::status::note_failure;
 use kafka_record_tools::shared::znodes;
 use proto::kafka::messages::create_acls::{AclCreation, CreateAclsRequest};
 use proto::kafka::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
@@ -192,6 +193,8 @@ impl Store {
             };
 
             if !is_forced && !ask_confirmation(&question) {
+                note_failure();
+                eprintln!("The ACLs of `{name}` stay. Answer y, or add --force.");
                 continue;
             }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use broker_common::quota::text::format_double;
 use kafka_record_tools::errors::{self, Failure};
+use kafka_record_tools::shared::status::report_failure;
 use proto::kafka::messages::alter_client_quotas::{
     AlterClientQuotasRequest, OpData, RequestEntityData, RequestEntryData,
 };
@@ -115,9 +116,9 @@ async fn print_credentials(cluster: &Cluster, users: &[String]) -> Result<(), Fa
 
         if result.error_code.is_some() {
             let why = errors::message(result.error_code, result.error_message.as_ref());
-            println!(
+            report_failure(format!(
                 "Error retrieving SCRAM credential configs for user-principal '{user}': {why}"
-            );
+            ));
             continue;
         }
 

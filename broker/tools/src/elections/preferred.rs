@@ -12,6 +12,7 @@ use kafka_record_tools::errors::Failure;
 use kafka_record_tools::shared::options::{
     AdminClient, BOOTSTRAP_SERVER, Tool, ZOOKEEPER, on_standard_error, parse,
 };
+use kafka_record_tools::shared::status::report_failure;
 use kafka_record_tools::shared::znodes;
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{CreateMode, OwnedAcl, ZkClient};
@@ -142,9 +143,9 @@ async fn elect_via_zookeeper(
     );
 
     for tp in wanted.difference(&known) {
-        println!(
+        report_failure(format!(
             "Skipping preferred replica leader election for partition {tp} since it doesn't exist."
-        );
+        ));
     }
     Ok(())
 }

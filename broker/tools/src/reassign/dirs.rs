@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use broker_common::names::TopicPartition;
 use kafka_record_tools::errors::{self, Failure};
+use kafka_record_tools::shared::status::note_failure;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,
@@ -52,8 +53,7 @@ impl Place {
             return (line, false);
         };
 
-        // A broker accepts `/a/` and `/a//b` for the directories that it reports as `/a` and `/a/b`.
-        let is_wanted = |dir: &str| std::path::Path::new(dir) == std::path::Path::new(wanted);
+        let is_wanted = |dir: &str| is_same_dir(dir, wanted);
         match &self.future {
             Some(future) if is_wanted(future) => {
                 (format!("Reassignment of replica {replica} is still in progress."), false)
@@ -75,6 +75,11 @@ impl Place {
             ),
         }
     }
+}
+
+/// A broker accepts `/a/` and `/a//b` for the directories that it reports as `/a` and `/a/b`.
+fn is_same_dir(dir: &str, other: &str) -> bool {
+    std::path::Path::new(dir) == std::path::Path::new(other)
 }
 
 /// Where these replicas are.
@@ -103,8 +108,13 @@ async fn locate_replicas(
     Ok(places)
 }
 
-/// Prints how far each move is; whether none is to be waited for.
-pub(super) async fn verify(cluster: &Cluster, dirs: &Dirs) -> Result<bool, Failure> {
+/// Prints how far each move is, and returns whether none is to be waited for. Once all replicas `are_on_their_brokers`, one that
+/// is not bound for its directory is a failure.
+pub(super) async fn verify(
+    cluster: &Cluster,
+    dirs: &Dirs,
+    are_on_their_brokers: bool,
+) -> Result<bool, Failure> {
     let places = locate_replicas(cluster, dirs).await?;
     let unknown = Place::default();
     let mut lines = Vec::new();
@@ -114,6 +124,11 @@ pub(super) async fn verify(cluster: &Cluster, dirs: &Dirs) -> Result<bool, Failu
         let (line, is_done) = place.verify_line(replica, wanted);
         lines.push(line);
         all_done &= is_done;
+
+        let destination = place.future.as_ref().or(place.current.as_ref());
+        if are_on_their_brokers && !destination.is_some_and(|dir| is_same_dir(dir, wanted)) {
+            note_failure();
+        }
     }
 
     // Java prints an empty line where there are none

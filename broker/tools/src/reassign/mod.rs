@@ -19,6 +19,7 @@ use broker_common::zk::json::Assignment;
 use kafka_record_tools::errors::Failure;
 use kafka_record_tools::shared::controllers::{self, NEEDS_BROKER};
 use kafka_record_tools::shared::options::{AdminClient, Tool, on_standard_error, parse};
+use kafka_record_tools::shared::status::note_failure;
 use proto_client::kafka_client;
 
 use self::dirs::Dirs;
@@ -36,6 +37,9 @@ const TOOL: Tool = Tool {
 
 /// Java's `default.api.timeout.ms`.
 const API_TIMEOUT: Duration = Duration::from_mins(1);
+/// The controller ends a reassignment a moment before the other brokers know its result. So `--verify` asks again for a while.
+const MAX_VERIFY_REPEATS: u32 = 10;
+const VERIFY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Throttles of a broker and of a topic: leaders', followers'.
 const RATES: [&str; 2] =
@@ -77,6 +81,10 @@ trait Cluster {
     /// of topics that exist
     async fn replicas(&mut self, topics: &BTreeSet<String>) -> Result<Replicas, Failure>;
     async fn under_way(&mut self) -> Result<BTreeMap<TopicPartition, Assignment>, Failure>;
+    /// Whether each of these partitions has a reassignment that `under_way` does not show.
+    async fn has_hidden_moves(&mut self, _partitions: &[&TopicPartition]) -> Result<bool, Failure> {
+        Ok(false)
+    }
     async fn begin(&mut self, proposed: &Replicas) -> Result<(), End>;
     async fn change(
         &mut self,
@@ -131,7 +139,7 @@ async fn execute(options: &Options, action: Action) -> Result<(), End> {
                 let asked =
                     plan::parse_reassignment(&read(options.reassignment_json_file.as_ref())?)?;
                 let done = verify(&mut cluster, &asked.partitions, "completed").await?;
-                let moved = dirs::verify(&cluster, &asked.dirs).await?;
+                let moved = dirs::verify(&cluster, &asked.dirs, done).await?;
                 clear_throttles(&mut cluster, options, &asked.partitions, done && moved).await
             }
             Action::Generate => generate(&mut cluster, options).await,
@@ -204,15 +212,32 @@ fn read(file: Option<&String>) -> Result<String, Failure> {
     Ok(proto::java::text::decode(&text).into_owned())
 }
 
-/// Prints how far each partition is; whether nothing at all is under way.
+/// Prints how far each partition is, and notes a failure if one stays on other replicas. Returns whether nothing at all is under
+/// way.
 async fn verify(
     cluster: &mut impl Cluster,
     partitions: &[(TopicPartition, Vec<i32>)],
     completed: &str,
 ) -> Result<bool, Failure> {
-    let under_way = cluster.under_way().await?;
-    let topics = partitions.iter().map(|(tp, _)| tp.topic.to_string());
-    let current = cluster.replicas(&topics.collect()).await?;
+    let topics = partitions.iter().map(|(tp, _)| tp.topic.to_string()).collect();
+    let mut repeats = 0;
+    let (under_way, current) = loop {
+        let under_way = cluster.under_way().await?;
+        let current = cluster.replicas(&topics).await?;
+        let settled = partitions.iter().filter(|(tp, _)| !under_way.contains_key(tp));
+        let missed = settled.filter(|(tp, target)| current.get(tp) != Some(target));
+        let missed: Vec<&TopicPartition> = missed.map(|(tp, _)| tp).collect();
+        if missed.is_empty() || cluster.has_hidden_moves(&missed).await? {
+            break (under_way, current);
+        }
+        if repeats == MAX_VERIFY_REPEATS {
+            note_failure();
+            break (under_way, current);
+        }
+
+        repeats += 1;
+        tokio::time::sleep(VERIFY_PAUSE).await;
+    };
     println!("Status of partition reassignment:");
 
     let sorted: BTreeMap<&TopicPartition, &Vec<i32>> =

@@ -42,23 +42,30 @@ impl ZooKeeper {
         let decoded = data.map(|data| decode(&data)).transpose();
         decoded.map_err(|error| Failure::new(error.to_string()))
     }
+
+    async fn find_moving(
+        &self,
+        topics: impl IntoIterator<Item = String>,
+    ) -> Result<BTreeMap<TopicPartition, Assignment>, Failure> {
+        let mut moving = BTreeMap::new();
+        for topic in topics {
+            let known = self.read(&paths::topic(&topic), TopicAssignment::decode).await?;
+            for (index, assignment) in known.into_iter().flat_map(|topic| topic.partitions) {
+                if !assignment.adding.is_empty() || !assignment.removing.is_empty() {
+                    moving.insert(TopicPartition::new(&topic, index), assignment);
+                }
+            }
+        }
+        Ok(moving)
+    }
 }
 
 /// Returns the partitions that are gaining or losing replicas.
 pub(super) async fn read_moving(
     quorum: &Controllers,
 ) -> Result<BTreeMap<TopicPartition, Assignment>, Failure> {
-    let zookeeper = ZooKeeper { client: quorum.client.clone() };
-    let mut moving = BTreeMap::new();
-    for topic in znodes::children(&quorum.client, paths::TOPICS, false).await? {
-        let known = zookeeper.read(&paths::topic(&topic), TopicAssignment::decode).await?;
-        for (index, assignment) in known.into_iter().flat_map(|topic| topic.partitions) {
-            if !assignment.adding.is_empty() || !assignment.removing.is_empty() {
-                moving.insert(TopicPartition::new(&topic, index), assignment);
-            }
-        }
-    }
-    Ok(moving)
+    let topics = znodes::children(&quorum.client, paths::TOPICS, false).await?;
+    ZooKeeper { client: quorum.client.clone() }.find_moving(topics).await
 }
 
 impl Cluster for ZooKeeper {
@@ -92,6 +99,12 @@ impl Cluster for ZooKeeper {
         let wanted = wanted.unwrap_or_default().into_iter();
         let assignment = |replicas| Assignment { replicas, ..Assignment::default() };
         Ok(wanted.map(|(tp, replicas)| (tp, assignment(replicas))).collect())
+    }
+
+    async fn has_hidden_moves(&mut self, partitions: &[&TopicPartition]) -> Result<bool, Failure> {
+        let topics: BTreeSet<String> = partitions.iter().map(|tp| tp.topic.to_string()).collect();
+        let moving = self.find_moving(topics).await?;
+        Ok(partitions.iter().all(|tp| moving.contains_key(tp)))
     }
 
     async fn begin(&mut self, proposed: &Replicas) -> Result<(), End> {

@@ -157,7 +157,13 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
     let choice = options.check()?;
     let servers = options.bootstrap_server.as_deref();
     let cluster = connect(servers, options.command_config.as_deref()).await?;
-    let facts = requests::fetch_facts(&cluster).await?;
+    // A list is incomplete without a broker. An order is often given because one is away.
+    let on_silence = || {
+        if choice.is_none() {
+            kafka_record_tools::shared::status::note_failure();
+        }
+    };
+    let facts = requests::fetch_facts(&cluster, on_silence).await?;
 
     let selection = Selection { topic: options.topic.clone(), partition: options.partition };
     let is_known =
@@ -312,7 +318,7 @@ pub(crate) async fn start_empty_if_all_are_lost(
     cluster: &Cluster,
     partitions: &[TopicPartition],
 ) -> Result<BTreeSet<TopicPartition>, Failure> {
-    let facts = requests::fetch_facts(cluster).await?;
+    let facts = requests::fetch_facts(cluster, || ()).await?;
     let mut plan = Plan::default();
     for name in partitions.iter().map(PartitionName::from) {
         let Some(partition) = facts.partitions.get(&name) else { continue };

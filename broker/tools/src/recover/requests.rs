@@ -21,7 +21,11 @@ const MAX_ORDERS_PER_REQUEST: usize = 50;
 const LEADER_WAIT: Duration = Duration::from_mins(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) async fn fetch_facts(cluster: &Cluster) -> Result<Facts, Failure> {
+/// `on_silence` is called for each broker that gives no report because of an error.
+pub(super) async fn fetch_facts(
+    cluster: &Cluster,
+    on_silence: impl Fn(),
+) -> Result<Facts, Failure> {
     let metadata = cluster.fetch_metadata(None).await?;
     let mut reports = BTreeMap::new();
     for id in metadata.brokers.iter().map(|broker| broker.node_id) {
@@ -34,6 +38,7 @@ pub(super) async fn fetch_facts(cluster: &Cluster) -> Result<Facts, Failure> {
             Ok(response) => response,
             Err(error) => {
                 eprintln!("Broker {id} does not answer: {error}");
+                on_silence();
                 continue;
             }
         };
@@ -42,6 +47,7 @@ pub(super) async fn fetch_facts(cluster: &Cluster) -> Result<Facts, Failure> {
         match recover_orders::from_tags(Extension::RecoveryReport, &response.unknown_tags) {
             Some(BrokerReport { error: Some(error), .. }) => {
                 eprintln!("Broker {id} cannot report its logs: {}", proto::escape::line(&error));
+                on_silence();
             }
             Some(report) => drop(reports.insert(id, report)),
             None => {}

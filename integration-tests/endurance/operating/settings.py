@@ -5,7 +5,7 @@ import re
 import cluster
 
 from . import audit
-from .site import MACHINES, STRANGER, CommandFailed, find_difference, wait_for
+from .site import MACHINES, STRANGER, find_difference, wait_for
 
 LASTING_TOPICS = ["idempotent", "transactional", audit.COMPACTED, "bulk"]
 # No value lets a broker delete or refuse a record of the clients.
@@ -116,13 +116,7 @@ def change_acl(site, rng):
 
 
 def run_group_tool(site, *arguments):
-    def attempt():
-        # As Apache's tool, this one prints an error and exits with 0.
-        if "Error: " in (output := site.kafka_once("consumer-groups", "--group", PARKED_GROUP, "--timeout", 30_000, *arguments)):
-            raise CommandFailed(f"kafka-consumer-groups.sh {arguments[0]} has failed: {output}")
-        return output
-
-    return site.repeat(attempt)
+    return site.kafka("consumer-groups", "--group", PARKED_GROUP, "--timeout", 30_000, *arguments)
 
 
 def find_offset_problem(site):

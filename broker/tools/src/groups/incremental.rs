@@ -28,7 +28,7 @@ pub(super) async fn describe(
     } else {
         format_offsets(cluster, group, options.verbose).await?
     };
-    if print_state_note(id, state, true) {
+    if print_state_note(options, id, state) {
         print!("{text}");
     }
     Ok(())

@@ -23,15 +23,16 @@ use broker_common::patterns;
 use kafka_record_tools::errors::Failure;
 use kafka_record_tools::errors::format_exception;
 use kafka_record_tools::shared::listing::list_all_groups;
-use kafka_record_tools::shared::options::{
-    AdminClient, Tool, on_standard_error, parse, split_list,
+use kafka_record_tools::shared::options::{AdminClient, Tool, parse, split_list};
+use kafka_record_tools::shared::status::{
+    note_failure, print_remark, report_failure, reserve_output_for_data,
 };
 use proto::kafka::messages::describe_groups::DescribedGroup;
 use proto::kafka::messages::list_groups::ListedGroup;
 use proto::kafka::{ErrorCode, Str};
 use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::membership::partitions_of;
-use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
+use proto_client::kafka_client::offsets::{LATEST, TopicPartition, list_offsets};
 
 use self::options::{Action, Options};
 use self::view::OffsetRow;
@@ -40,8 +41,8 @@ const TOOL: Tool = Tool {
     about: options::ABOUT,
     alone: Some(options::ABOUT),
     bad_value: |message| {
-        print_failure(message);
-        0
+        report_failed_command(message);
+        1
     },
 };
 
@@ -50,6 +51,18 @@ enum Stop {
     /// The arguments do not fit the group (Java: `IllegalArgumentException`).
     Mistake(String),
     Failed(Failure),
+}
+
+impl Stop {
+    fn report(self) {
+        match self {
+            Self::Mistake(message) => {
+                note_failure();
+                eprintln!("{message}");
+            }
+            Self::Failed(failure) => report_failed_command(&failure.0),
+        }
+    }
 }
 
 impl<E: Into<Failure>> From<E> for Stop {
@@ -82,15 +95,11 @@ pub async fn run(args: Vec<String>) -> i32 {
         }
     };
 
-    match execute(&options, action, &filters).await {
-        Ok(()) => 0,
-        Err(Stop::Mistake(message)) => on_standard_error(&message),
-        Err(Stop::Failed(failure)) => {
-            // Java's tool ends with 0 here, and scripts may have come to rely on it.
-            print_failure(&failure.0);
-            0
-        }
+    if options.export && action == Action::ResetOffsets {
+        reserve_output_for_data();
     }
+    execute(&options, action, &filters).await.unwrap_or_else(Stop::report);
+    0
 }
 
 /// Prints whether a broker would accept the pattern. As in Java, an invalid pattern is not a failure of the tool.
@@ -118,8 +127,7 @@ async fn run_old(options: &Options, hosts: &str) -> i32 {
     };
 
     if let Err(failure) = old::run(hosts, action).await {
-        // Java's tool ends with 0 here too.
-        println!("Error: Executing consumer group command failed due to {}", failure.0);
+        report_failure(format!("Error: Executing consumer group command failed due to {failure}"));
     }
     0
 }
@@ -140,12 +148,12 @@ async fn execute(options: &Options, action: Action, filters: &Filters) -> Result
     Ok(())
 }
 
-fn print_failure(why: &str) {
+fn report_failed_command(why: &str) {
     print_error(&format!("Executing consumer group command failed due to {why}"));
 }
 
 fn print_error(message: &str) {
-    println!("\nError: {message}");
+    report_failure(format!("\nError: {message}"));
 }
 
 /// The states and types that `--list` is to show.
@@ -251,55 +259,88 @@ async fn selected_groups(
 
 async fn describe(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     for group in selected_groups(cluster, options).await? {
-        if let Some(found) = cluster.describe_incremental(&group).await? {
-            let coordinator = describe_coordinator(cluster, &group).await?;
-            incremental::describe(cluster, options, &found, &coordinator).await?;
-            continue;
-        }
-
-        let description = describe_classic(cluster, &group).await?;
-        let found = &description.group;
-        let members = &found.members;
-        if options.members {
-            let some = !members.is_empty();
-            // Java shows the heading even of a group that is not there.
-            print_state_note(&group, &found.group_state, some);
-            print!("{}", view::format_members(&group, members, options.verbose));
-        } else if options.state.is_some() {
-            if print_state_note(&group, &found.group_state, true) {
-                let Description { coordinator, .. } = &description;
-                let assignor = &found.protocol_data;
-                let state = &found.group_state;
-                print!(
-                    "{}",
-                    view::format_state(&group, coordinator, assignor, state, members.len())
-                );
-            }
-        } else {
-            let owners = members.iter().map(|m| {
-                let names: [&str; 3] = [&m.member_id, &m.client_host, &m.client_id];
-                (partitions_of(&m.member_assignment), names)
-            });
-            let rows = offset_rows(cluster, &group, owners.collect()).await?;
-            if print_state_note(&group, &found.group_state, !rows.is_empty()) {
-                print!("{}", view::format_offsets(&group, &rows));
-            }
+        if let Err(failure) = describe_group(cluster, options, &group).await {
+            report_failed_command(&failure.0);
         }
     }
     Ok(())
 }
 
-/// Prints what is unusual about the group; whether there is something to show of it.
-fn print_state_note(group: &str, state: &str, some: bool) -> bool {
+async fn describe_group(cluster: &Cluster, options: &Options, group: &str) -> Result<(), Failure> {
+    if let Some(found) = cluster.describe_incremental(group).await? {
+        let coordinator = describe_coordinator(cluster, group).await?;
+        return incremental::describe(cluster, options, &found, &coordinator).await;
+    }
+
+    let Description { group: found, coordinator } = describe_classic(cluster, group).await?;
+    let members = &found.members;
+    let state = &found.group_state;
+    if options.members {
+        // Java shows the heading even of a group that is not there.
+        print_state_note(options, group, state);
+        print!("{}", view::format_members(group, members, options.verbose));
+    } else if options.state.is_some() {
+        if print_state_note(options, group, state) {
+            let assignor = &found.protocol_data;
+            print!("{}", view::format_state(group, &coordinator, assignor, state, members.len()));
+        }
+    } else {
+        let owners = members.iter().map(|m| {
+            let names: [&str; 3] = [&m.member_id, &m.client_host, &m.client_id];
+            (partitions_of(&m.member_assignment), names)
+        });
+        let rows = offset_rows(cluster, group, owners.collect()).await?;
+        if print_state_note(options, group, state) && !rows.is_empty() {
+            print!("{}", view::format_offsets(group, &rows));
+        }
+    }
+    Ok(())
+}
+
+/// Reports a group that does not exist. One that has vanished since the list of all groups is no failure.
+fn report_missing_group(kind: &str, group: &str, is_listed: bool) {
+    print_remark(format!("\nError: {kind} group '{group}' does not exist."));
+    if !is_listed {
+        note_failure();
+    }
+}
+
+/// Prints what is unusual about the group. Returns whether it exists.
+fn print_state_note(options: &Options, group: &str, state: &str) -> bool {
     match state {
-        "Dead" => print_error(&format!("Consumer group '{group}' does not exist.")),
+        "Dead" => report_missing_group("Consumer", group, options.all_groups),
         "Empty" => eprintln!("\nConsumer group '{group}' has no active members."),
         "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" => {
             eprintln!("\nWarning: Consumer group '{group}' is rebalancing.");
         }
         _ => {}
     }
-    state != "Dead" && some
+    state != "Dead"
+}
+
+/// Returns the ends of the partitions that have a known one.
+async fn find_log_ends(
+    cluster: &Cluster,
+    partitions: BTreeSet<&TopicPartition>,
+) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+    let times = partitions.into_iter().map(|partition| (partition.clone(), LATEST));
+    let mut ends = BTreeMap::new();
+    for (partition, end) in list_offsets(cluster, times.collect()).await? {
+        match end {
+            Ok(end) => drop(ends.insert(partition, end)),
+            // A member's assignment names a deleted topic until the next rebalance.
+            Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {}
+            Err(code) => {
+                let (topic, index) = partition;
+                note_failure();
+                eprintln!(
+                    "Error: The end of {topic}-{index} is unknown: {}",
+                    format_exception(code)
+                );
+            }
+        }
+    }
+    Ok(ends)
 }
 
 /// Members with the most partitions first, then the partitions that no member reads. `shares` has the partitions of each
@@ -313,7 +354,7 @@ async fn offset_rows(
     shares.sort_by_key(|(partitions, _)| std::cmp::Reverse(partitions.len()));
     let assigned: BTreeSet<TopicPartition> = shares.iter().flat_map(|(p, _)| p.clone()).collect();
     let all: BTreeSet<&TopicPartition> = assigned.iter().chain(committed.keys()).collect();
-    let ends = cluster.offsets_at(all, LATEST).await?;
+    let ends = find_log_ends(cluster, all).await?;
     let row = |partition: &TopicPartition, [consumer_id, host, client_id]: [&str; 3]| OffsetRow {
         partition: partition.clone(),
         current: committed.get(partition).copied().filter(|offset| *offset >= 0),
@@ -388,20 +429,17 @@ async fn delete_offsets(cluster: &Cluster, options: &Options) -> Result<(), Fail
 
     let partitions: Vec<TopicPartition> = partitions.into_iter().collect();
     let (whole, found) = cluster.delete_offsets(group, &partitions).await?;
-    let mut worst = whole;
     for partition in partitions {
         let missing = ErrorCode::UNKNOWN_SERVER_ERROR;
         let error = match whole {
             ErrorCode::NONE => found.get(&partition).copied().unwrap_or(missing),
             whole => whole,
         };
-        if worst.is_none() {
-            worst = error;
-        }
         results.insert(partition, error);
     }
 
-    match worst {
+    let mut errors = [whole].into_iter().chain(results.values().copied());
+    match errors.find(|error| error.is_some()).unwrap_or(ErrorCode::NONE) {
         ErrorCode::NONE => println!(
             "Request succeed for deleting offsets with topic {} group {group}",
             options.topic.join(", ")

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_common::zk::json::TopicAssignment;
 use broker_common::zk::paths;
 use kafka_record_tools::errors::Failure;
+use kafka_record_tools::shared::status::report_failure;
 use kafka_record_tools::shared::znodes::{
     CONNECT_TIMEOUT, brokers, children, connect, delete_tree, read,
 };
@@ -75,7 +76,7 @@ impl ZkGroups {
 
     async fn describe(&self, group: &str) -> Result<(), Failure> {
         if !self.exists(group).await? {
-            println!("Error: The consumer group '{group}' does not exist.");
+            report_failure(format!("Error: The consumer group '{group}' does not exist."));
             return Ok(());
         }
         let rows = self.offset_rows(group).await?;
@@ -154,9 +155,9 @@ impl ZkGroups {
             let of_topic = topic.map_or_else(String::new, |topic| format!(" topic '{topic}'"));
             let failed = format!("Error: Delete for group '{group}'{of_topic} failed because");
             if !self.exists(group).await? {
-                println!("{failed} group does not exist.");
+                report_failure(format!("{failed} group does not exist."));
             } else if !self.delete_one(group, topic).await? {
-                println!("{failed} its consumers are still active.");
+                report_failure(format!("{failed} its consumers are still active."));
             } else if topic.is_some() {
                 println!(
                     "Deleted consumer group information for group '{group}'{of_topic} in zookeeper."

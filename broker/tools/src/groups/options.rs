@@ -199,6 +199,9 @@ impl Options {
                         .to_owned(),
                 );
             }
+            Action::DeleteOffsets if self.group.len() > 1 => {
+                return Err("Option [delete-offsets] takes only one [group]".to_owned());
+            }
             Action::ResetOffsets => self.check_reset(no_group)?,
             _ => {}
         }

@@ -10,7 +10,7 @@ use proto::java::text::{decode, trim};
 use proto_client::kafka_client::offsets::TopicPartition;
 
 pub(super) type Offsets = BTreeMap<TopicPartition, i64>;
-type Plan = BTreeMap<String, Offsets>;
+pub(super) type Plan = BTreeMap<String, Offsets>;
 
 /// Spreadsheets write semicolons where the comma is the decimal sign.
 const SEPARATORS: [char; 3] = [',', ';', '\t'];

@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 
 use kafka_record_tools::errors::Failure;
 use kafka_record_tools::errors::format_exception;
+use kafka_record_tools::shared::status::{note_failure, print_remark};
 use proto_client::kafka_client::Cluster;
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
 use super::options::{Options, parse_topic_argument};
-use super::plan::{Offsets, format_csv, read_plan};
+use super::plan::{Offsets, Plan, format_csv, read_plan};
 use super::time::{duration_ms, parse_date_time};
-use super::{Stop, print_error, selected_groups};
+use super::{Stop, print_error, report_missing_group, selected_groups};
 
 pub(super) async fn run(cluster: &Cluster, options: &Options) -> Result<(), Stop> {
     let plan = match &options.from_file {
@@ -34,37 +35,18 @@ pub(super) async fn run(cluster: &Cluster, options: &Options) -> Result<(), Stop
                 "The file has offsets of the group {group}, which is not among the groups of this command: they are \
                  ignored"
             );
+            // Without --all-groups, the user has left it out.
+            if options.all_groups {
+                note_failure();
+            }
         }
     }
 
     for group in groups {
-        let state = match cluster.describe_incremental(&group).await? {
-            Some(found) => found.group_state,
-            None => super::describe_classic(cluster, &group).await?.group.group_state,
-        };
-        if !matches!(state.as_str(), "Empty" | "Dead") {
-            print_error(&format!(
-                "Assignments can only be reset if the group '{group}' is inactive, but the current \
-                 state is {state}."
-            ));
-            results.insert(group, Offsets::new());
-            continue;
+        match reset_group(cluster, options, plan.as_ref(), &group).await {
+            Ok(offsets) => drop(results.insert(group, offsets)),
+            Err(stop) => stop.report(),
         }
-
-        let offsets = match &plan {
-            Some(plan) => match plan.get(&group) {
-                Some(wanted) => clamp_to_log(cluster, wanted.clone()).await?,
-                None => {
-                    print_error(&format!("No reset plan for group {group} found"));
-                    Offsets::new()
-                }
-            },
-            None => plan_offsets(cluster, options, &group).await?,
-        };
-        if options.execute && !offsets.is_empty() {
-            cluster.commit_offsets(&group, &offsets).await?;
-        }
-        results.insert(group, offsets);
     }
 
     if options.export {
@@ -75,7 +57,44 @@ pub(super) async fn run(cluster: &Cluster, options: &Options) -> Result<(), Stop
     Ok(())
 }
 
-fn print_offsets(results: &BTreeMap<String, Offsets>) {
+/// Returns the new offsets of a group. It has none if it cannot be reset.
+async fn reset_group(
+    cluster: &Cluster,
+    options: &Options,
+    plan: Option<&Plan>,
+    group: &str,
+) -> Result<Offsets, Stop> {
+    let state = match cluster.describe_incremental(group).await? {
+        Some(found) => found.group_state,
+        None => super::describe_classic(cluster, group).await?.group.group_state,
+    };
+    if !matches!(state.as_str(), "Empty" | "Dead") {
+        print_error(&format!(
+            "Assignments can only be reset if the group '{group}' is inactive, but the current \
+             state is {state}."
+        ));
+        return Ok(Offsets::new());
+    }
+
+    let offsets = match plan.map(|plan| plan.get(group)) {
+        Some(Some(wanted)) => clamp_to_log(cluster, wanted.clone()).await?,
+        Some(None) => {
+            print_error(&format!("No reset plan for group {group} found"));
+            Offsets::new()
+        }
+        None if options.all_topics && state == "Dead" => {
+            report_missing_group("Consumer", group, options.all_groups);
+            Offsets::new()
+        }
+        None => plan_offsets(cluster, options, group).await?,
+    };
+    if options.execute && !offsets.is_empty() {
+        cluster.commit_offsets(group, &offsets).await?;
+    }
+    Ok(offsets)
+}
+
+fn print_offsets(results: &Plan) {
     if results.is_empty() {
         return;
     }
@@ -199,10 +218,10 @@ pub(super) async fn offsets_at_time(
     let none: Vec<TopicPartition> =
         offsets.iter().filter(|(_, offset)| **offset < 0).map(|(p, _)| p.clone()).collect();
     for (topic, partition) in &none {
-        println!(
+        print_remark(format!(
             "\nWarn: Partition {partition} from topic {topic} is empty. Falling back to latest \
              known offset."
-        );
+        ));
     }
 
     offsets.extend(cluster.offsets_at(&none, LATEST).await?);

@@ -82,27 +82,27 @@ fn ports_that_are_taken_for_each_other() {
     let kafka = config.bootstrap();
 
     let why = format!("{zookeeper} is a ZooKeeper server, not a Kafka broker");
-    for (line, code) in [
-        ("kafka-topics --list --bootstrap-server", 1),
-        ("kafka-consumer-groups --list --bootstrap-server", 0),
-        ("kafka-console-consumer --topic t --bootstrap-server", 1),
-        ("kafka-console-producer --topic t --bootstrap-server", 1),
+    for line in [
+        "kafka-topics --list --bootstrap-server",
+        "kafka-consumer-groups --list --bootstrap-server",
+        "kafka-console-consumer --topic t --bootstrap-server",
+        "kafka-console-producer --topic t --bootstrap-server",
     ] {
         let finished = tool(&format!("{line} {zookeeper}"));
         let text = finished.stdout + &finished.stderr;
         assert!(text.matches(&why).count() == 1, "{line}: {text}");
-        assert_eq!(finished.status.code(), Some(code), "{line}: {text}");
+        assert_eq!(finished.status.code(), Some(1), "{line}: {text}");
     }
     let why = format!("a Kafka broker answers at {kafka}, not ZooKeeper: name ZooKeeper's servers");
-    for (line, code) in [
-        ("kafka-topics --list --zookeeper", 1),
-        ("kafka-consumer-groups --list --zookeeper", 0),
-        ("kafka-console-consumer --topic t --zookeeper", 1),
+    for line in [
+        "kafka-topics --list --zookeeper",
+        "kafka-consumer-groups --list --zookeeper",
+        "kafka-console-consumer --topic t --zookeeper",
     ] {
         let finished = tool(&format!("{line} {kafka}"));
         let text = finished.stdout + &finished.stderr;
         assert!(text.matches(&why).count() == 1, "{line}: {text}");
-        assert_eq!(finished.status.code(), Some(code), "{line}: {text}");
+        assert_eq!(finished.status.code(), Some(1), "{line}: {text}");
     }
 
     let home = dir.path().join("other");

@@ -43,6 +43,9 @@ const MIDDLE: Release = Release {
     groups: "kafka.admin.ConsumerGroupCommand",
 };
 
+/// The exit code, and the sorted lines of standard output and of standard error.
+type Outcome = (Option<i32>, Vec<String>, Vec<String>);
+
 struct Tools {
     java: Java,
     release: Release,
@@ -73,6 +76,18 @@ impl Tools {
 
     /// Runs `line` with both and compares; `NAME` is `javas` or `owned` there.
     fn same(&self, line: &str, stdin: &str) {
+        self.same_after(line, stdin, |_| {});
+    }
+
+    /// An intended difference: a command that has not done its work ends with 1, and in Java with 0.
+    fn same_but_failed(&self, line: &str) {
+        self.same_after(line, "", |java| {
+            assert_eq!(java.0.replace(1), Some(0), "{line}");
+        });
+    }
+
+    /// Compares after `adapt` has given Java's outcome an intended difference.
+    fn same_after(&self, line: &str, stdin: &str, adapt: impl Fn(&mut Outcome)) {
         let named = line.contains("NAME");
         let print = |name: &'static str, run: &dyn Fn(&str, &[&str]) -> Finished| {
             let line = line.replace("NAME", name);
@@ -85,7 +100,8 @@ impl Tools {
             let name = if named { name } else { "NAME" };
             (finished.status.code(), sorted(&finished.stdout, name), sorted(&finished.stderr, name))
         };
-        let java = print("javas", &|tool, args| self.javas(tool, args, stdin));
+        let mut java = print("javas", &|tool, args| self.javas(tool, args, stdin));
+        adapt(&mut java);
         let ours = print("owned", &|tool, args| self.ours(tool, args, stdin));
         let usage = java.2.iter().any(|l| l.trim_start().starts_with("--"));
         let equal = (&ours.0, &ours.1) == (&java.0, &java.1) && (usage || ours.2 == java.2);
@@ -219,7 +235,6 @@ fn groups(tools: &Tools) {
         "kafka-consumer-groups --describe --group NAME",
         "kafka-consumer-groups --describe --group NAME --members",
         "kafka-consumer-groups --describe --group NAME --state",
-        "kafka-consumer-groups --describe --group nothing",
         "kafka-consumer-groups --list --state",
         "kafka-consumer-groups --list --state empty --type classic",
         "kafka-consumer-groups --list --state wrong",
@@ -227,17 +242,29 @@ fn groups(tools: &Tools) {
         "kafka-consumer-groups --reset-offsets --group NAME --topic NAME --to-earliest --dry-run --export",
         "kafka-consumer-groups --reset-offsets --group NAME --all-topics --shift-by -1 --dry-run --export",
         "kafka-consumer-groups --reset-offsets --group NAME --topic NAME:0,1 --to-offset 99 --execute --export",
-        "kafka-consumer-groups --reset-offsets --group NAME --all-topics --to-datetime 2020-01-01T00:00:00.000 --execute --export",
-        "kafka-consumer-groups --describe --group NAME --offsets",
-        "kafka-consumer-groups --reset-offsets --group NAME --all-topics --by-duration -PT1H --dry-run --export",
         "kafka-consumer-groups --reset-offsets --group NAME --topic NAME:x --to-latest --execute",
-        "kafka-consumer-groups --delete --group nothing",
     ] {
         tools.same(line, "");
     }
+
+    // An intended difference: an export has its warnings on standard error.
+    for scenario in
+        ["--to-datetime 2020-01-01T00:00:00.000 --execute", "--by-duration -PT1H --dry-run"]
+    {
+        let line = format!(
+            "kafka-consumer-groups --reset-offsets --group NAME --all-topics {scenario} --export"
+        );
+        tools.same_after(&line, "", |(_, out, err)| {
+            err.extend(out.extract_if(.., |line| line.starts_with("Warn: ")));
+            err.sort();
+        });
+    }
+    tools.same("kafka-consumer-groups --describe --group NAME --offsets", "");
+    tools.same_but_failed("kafka-consumer-groups --describe --group nothing");
+    tools.same_but_failed("kafka-consumer-groups --delete --group nothing");
     with_members(tools);
     tools.same("kafka-consumer-groups --delete --group NAME", "");
-    tools.same("kafka-consumer-groups --describe --group NAME", "");
+    tools.same_but_failed("kafka-consumer-groups --describe --group NAME");
 }
 
 /// A consumer of ours and one of Java's share a group, and both programs describe it alike.
@@ -258,14 +285,16 @@ fn with_members(tools: &Tools) {
         let text = describe();
         text.contains("(0,1)") && text.contains("(2,3)")
     });
-    for line in [
-        "kafka-consumer-groups --describe --group shared --members --verbose",
-        "kafka-consumer-groups --describe --group shared --state",
-        "kafka-consumer-groups --delete --group shared",
+    // An intended difference: an assignment names its topics, as in 2.7.
+    let line = "kafka-consumer-groups --describe --group shared --members --verbose";
+    tools.same_after(line, "", |(_, out, _)| {
+        out.iter_mut().for_each(|row| *row = row.replace(" (", " javas("));
+    });
+    tools.same("kafka-consumer-groups --describe --group shared --state", "");
+    tools.same_but_failed("kafka-consumer-groups --delete --group shared");
+    tools.same_but_failed(
         "kafka-consumer-groups --reset-offsets --group shared --topic javas --to-latest --execute",
-    ] {
-        tools.same(line, "");
-    }
+    );
     javas.stop();
     wait_until("ours to take over", || describe().contains("(0,1,2,3)"));
     ours.signal(Signal::SIGINT);
@@ -390,8 +419,11 @@ fn consumers_of_0_8_share_a_group_with_ours() {
     let (mine, theirs) = (since(read(&ours)), since(read(&javas)));
     assert!(!mine.is_empty() && !theirs.is_empty(), "{mine:?} {theirs:?}");
     let groups = |args: &[&str]| {
-        let with = [&["--zookeeper", &zookeeper], args].concat();
-        tool("kafka-consumer-groups", &with, "")
+        let mut command = Command::new(binary("kafka-tools"));
+        command.args(["kafka-consumer-groups", "--zookeeper", &zookeeper]).args(args);
+        let finished = run(command, b"");
+        assert_eq!(finished.status.success(), !finished.stdout.contains("Error: "), "{finished:?}");
+        finished.stdout
     };
     assert_eq!(groups(&["--list"]), "shared\n");
     wait_until("both to own partitions and to have committed everything", || {

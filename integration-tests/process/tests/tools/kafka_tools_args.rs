@@ -68,17 +68,17 @@ fn a_broker_that_does_not_answer_is_waited_for() {
     let config = dir.path().join("admin.properties");
     std::fs::write(&config, "default.api.timeout.ms=1500\n").unwrap();
     let config = config.to_str().unwrap();
-    let cases: [(&str, &[&str], i32); 2] = [
-        (TOPICS, &["--list", "--command-config", config], 1),
-        (GROUPS, &["--list", "--timeout", "1500"], 0),
+    let cases: [(&str, &[&str]); 2] = [
+        (TOPICS, &["--list", "--command-config", config]),
+        (GROUPS, &["--list", "--timeout", "1500"]),
     ];
-    for (tool, args, code) in cases {
+    for (tool, args) in cases {
         let mut all = vec!["--bootstrap-server", &server];
         all.extend(args);
         let begun = Instant::now();
         let done = ours(tool, &all);
         assert!(begun.elapsed() >= Duration::from_millis(1500), "{tool}");
-        assert_eq!(done.status.code(), Some(code), "{tool}");
+        assert_eq!(done.status.code(), Some(1), "{tool}");
         let why = "Timed out waiting for a node assignment: no broker answered within 1500 ms: ";
         assert!(done.stdout.contains(why), "{}", done.stdout);
         let once = done.stderr.matches("Connection refused").count();

@@ -11,6 +11,7 @@ use kafka_record_tools::errors::{Failure, format_exception};
 use kafka_record_tools::shared::listing::has_incomplete_list;
 use kafka_record_tools::shared::listing::list_all_groups;
 use kafka_record_tools::shared::options::{AdminClient, Tool, on_standard_error, parse};
+use kafka_record_tools::shared::status::reserve_output_for_data;
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::list_groups::ListedGroup;
 use proto::kafka::messages::share_group_describe::{DescribedGroup, Member};
@@ -20,10 +21,10 @@ use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 use self::options::{ABOUT, Options};
 use super::options::Action;
 use super::plan::{Offsets, format_csv, read_plan};
-use super::print_error;
 use super::reset::{clamp_to_log, current_offsets, named_partitions, offsets_at_time};
 use super::table::{format_known, format_partitions, format_table};
 use super::time::parse_date_time;
+use super::{print_error, report_missing_group};
 
 const TOOL: Tool = Tool { about: ABOUT, alone: Some(ABOUT), bad_value: on_standard_error };
 
@@ -36,10 +37,18 @@ pub(crate) async fn run(args: Vec<String>) -> i32 {
         Ok(action) => action,
         Err(why) => return on_standard_error(&why),
     };
+    if options.export && action == Action::ResetOffsets {
+        reserve_output_for_data();
+    }
+
     execute(&options, action).await.unwrap_or_else(|failure| {
-        print_error(&format!("Executing share group command failed due to {failure}"));
+        report_failed_command(&failure);
         1
     })
+}
+
+fn report_failed_command(failure: &Failure) {
+    print_error(&format!("Executing share group command failed due to {failure}"));
 }
 
 /// Returns the exit code.
@@ -93,30 +102,34 @@ async fn list(cluster: &Cluster, options: &Options) -> Result<i32, Failure> {
 }
 
 async fn describe(cluster: &Cluster, options: &Options) -> Result<i32, Failure> {
-    let mut code = 0;
     for id in selected_groups(cluster, options).await? {
-        let Some(group) = requests::describe(cluster, &id).await? else {
-            print_error(&format!("Share group '{id}' does not exist."));
-            code = 1;
-            continue;
-        };
-
-        if !options.members && options.state.is_none() {
-            print_offsets(cluster, &id, options.verbose).await?;
-            continue;
-        }
-
-        if group.members.is_empty() {
-            eprintln!("\nShare group '{id}' has no active members.");
-        }
-
-        if options.state.is_some() {
-            print_state(&group, super::describe_coordinator(cluster, &id).await?, options.verbose);
-        } else if !group.members.is_empty() {
-            print_members(&group, options.verbose);
+        if let Err(failure) = describe_group(cluster, options, &id).await {
+            report_failed_command(&failure);
         }
     }
-    Ok(code)
+    Ok(0)
+}
+
+async fn describe_group(cluster: &Cluster, options: &Options, id: &str) -> Result<(), Failure> {
+    let Some(group) = requests::describe(cluster, id).await? else {
+        report_missing_group("Share", id, options.all_groups);
+        return Ok(());
+    };
+
+    if !options.members && options.state.is_none() {
+        return print_offsets(cluster, id, options.verbose).await;
+    }
+
+    if group.members.is_empty() {
+        eprintln!("\nShare group '{id}' has no active members.");
+    }
+
+    if options.state.is_some() {
+        print_state(&group, super::describe_coordinator(cluster, id).await?, options.verbose);
+    } else if !group.members.is_empty() {
+        print_members(&group, options.verbose);
+    }
+    Ok(())
 }
 
 async fn print_offsets(cluster: &Cluster, group: &str, verbose: bool) -> Result<(), Failure> {
@@ -280,6 +293,10 @@ async fn plan_offsets(
 
 async fn reset_offsets(cluster: &Cluster, options: &Options, group: &str) -> Result<i32, Failure> {
     let described = requests::describe(cluster, group).await?;
+    if described.is_none() && options.all_topics {
+        report_missing_group("Share", group, false);
+        return Ok(1);
+    }
     if described.is_some_and(|group| !group.members.is_empty()) {
         return Ok(on_standard_error(&format!("Share group '{group}' is not empty.")));
     }

@@ -18,7 +18,7 @@ _kafka-topics.sh() {
 '*--bootstrap-server=[Brokers to connect to\: host\:port, separated by commas]:SERVERS:' \
 '*--command-config=[Property file for the connection]:FILE:_files' \
 '*--zookeeper=[ZooKeeper servers to connect to, as in Kafka up to 2.8\: host\:port\[/chroot\], separated by commas]:SERVERS:' \
-'*--topic=[Name of the topic to create. For the other actions it is a regular expression]:TOPIC:' \
+'*--topic=[Name of the topic to create. For the other actions it is a regular expression, but --delete and --alter take a legal name as it stands]:TOPIC:' \
 '*--topic-id=[Describe the topic with this id]:ID:' \
 '*--config=[Key to set for the topic. May be repeated]:KEY=VALUE:' \
 '*--delete-config=[With --zookeeper, key to reset to its default]:KEY:' \

@@ -12,6 +12,7 @@ pub mod listing;
 pub mod options;
 pub(crate) mod output;
 pub(crate) mod producing;
+pub mod selection;
 pub mod settings;
 pub mod znodes;
 pub mod status;

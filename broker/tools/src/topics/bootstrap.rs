@@ -22,8 +22,8 @@ use proto_client::kafka_client::admin::{Keys, Resource};
 use proto_client::kafka_client::{CallError, Cluster, Target};
 
 use super::options::Options;
+use super::selection::{ensure_found, select_topics};
 use super::view::{PartitionView, Style, TopicView};
-use super::{ensure_found, select_topics};
 use crate::reassign::placement::{Placement, place};
 use crate::reassign::planner::Goal;
 

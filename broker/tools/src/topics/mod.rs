@@ -3,14 +3,15 @@
 
 mod bootstrap;
 pub(super) mod options;
+mod selection;
 mod view;
 mod zookeeper;
 
 use std::time::Duration;
 
-use broker_common::names::is_internal;
 use kafka_record_tools::errors::Failure;
-use kafka_record_tools::shared::options::{AdminClient, Tool, TopicFilter, parse};
+use kafka_record_tools::shared::options::{AdminClient, Tool, parse};
+use kafka_record_tools::shared::status::report_failure;
 
 use self::bootstrap::Bootstrap;
 use self::options::{Action, Options};
@@ -20,7 +21,7 @@ const TOOL: Tool = Tool {
     about: "This tool helps to create, delete, describe, or change a topic.",
     alone: Some("Create, delete, describe, or change a topic."),
     bad_value: |message| {
-        println!("Error while executing topic command : {message}");
+        report_error(message);
         1
     },
 };
@@ -49,10 +50,14 @@ pub async fn run(args: Vec<String>) -> i32 {
     match execute(&options, action).await {
         Ok(()) => 0,
         Err(failure) => {
-            println!("Error while executing topic command : {failure}");
+            report_error(&failure.0);
             1
         }
     }
+}
+
+fn report_error(message: &str) {
+    report_failure(format!("Error while executing topic command : {message}"));
 }
 
 async fn execute(options: &Options, action: Action) -> Result<(), Failure> {
@@ -113,32 +118,5 @@ async fn run_via_zookeeper(
         Action::Describe => zookeeper.describe(options).await,
         Action::Alter => zookeeper.alter(options).await,
         Action::Delete => zookeeper.delete(options).await,
-    }
-}
-
-/// Of all topics those that the options name.
-fn select_topics(options: &Options, mut all: Vec<String>) -> Result<Vec<String>, Failure> {
-    all.sort();
-    let filter = options.topic.as_deref().map(TopicFilter::new).transpose()?;
-    all.retain(|name| {
-        let hidden = options.exclude_internal && is_internal(name);
-        !hidden && filter.as_ref().is_none_or(|f| f.allows(name))
-    });
-    Ok(all)
-}
-
-/// An error when a topic was named, none was found, and that is not allowed.
-fn ensure_found(options: &Options, found: &[String]) -> Result<(), Failure> {
-    match options.topic.as_deref() {
-        Some(name) if !name.is_empty() && found.is_empty() && !options.if_exists => {
-            // 3.9 shows the name in the wrapping that it has in Java, 2.7 as it is.
-            let shown = match options.zookeeper {
-                Some(_) => name.to_owned(),
-                None => format!("Optional[{name}]"),
-            };
-            let text = format!("Topic '{shown}' does not exist as expected");
-            Err(Failure::new(text))
-        }
-        _ => Ok(()),
     }
 }

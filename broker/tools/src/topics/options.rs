@@ -20,7 +20,7 @@ options! {
         describe: bool = flag("Describe topics"),
         topic: Option<String> = takes_value(
             "TOPIC",
-            "Name of the topic to create. For the other actions it is a regular expression",
+            "Name of the topic to create. For the other actions it is a regular expression, but --delete and --alter take a legal name as it stands",
         ),
         topic_id: Option<String> = takes_value("ID", "Describe the topic with this id"),
         config: Vec<String> = takes_value(

@@ -22,8 +22,8 @@ use proto::zk::request::CreateMode;
 use proto_client::zk_client::ZkClient;
 
 use super::options::Options;
+use super::selection::{ensure_found, select_topics};
 use super::view::{PartitionView, Style, TopicView};
-use super::{ensure_found, select_topics};
 
 /// Time to wait for the first broker of a cluster: one may have been started just before.
 const BROKER_TIMEOUT: (Duration, Duration) = (Duration::from_secs(5), Duration::from_millis(50));

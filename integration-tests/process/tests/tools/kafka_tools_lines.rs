@@ -21,6 +21,7 @@ struct Release {
     lines: &'static str,
     mains: &'static [(&'static str, &'static str)],
     through_zookeeper: bool,
+    differences: &'static [(&'static str, Difference)],
 }
 
 const NEW: Release = Release {
@@ -33,6 +34,7 @@ const NEW: Release = Release {
         ("kafka-consumer-groups", "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"),
     ],
     through_zookeeper: false,
+    differences: DIFFERENCES,
 };
 
 const MIDDLE: Release = Release {
@@ -45,6 +47,7 @@ const MIDDLE: Release = Release {
         ("kafka-consumer-groups", "kafka.admin.ConsumerGroupCommand"),
     ],
     through_zookeeper: true,
+    differences: &[],
 };
 
 const ACLS: Release = Release {
@@ -52,7 +55,64 @@ const ACLS: Release = Release {
     lines: "lines-acls.txt",
     mains: &[("kafka-acls", "kafka.admin.AclCommand")],
     through_zookeeper: true,
+    differences: &[],
 };
+
+/// An intended difference from Apache's tool.
+#[derive(Clone, Copy)]
+enum Difference {
+    /// The command has not done all its work, and ends with 1 instead of 0.
+    Fails,
+    /// Standard error has this further line.
+    Explains(&'static str),
+    /// This line goes to standard error instead of standard output.
+    Moves(&'static str),
+    /// Standard output has the second text instead of the first.
+    Replaces(&'static str, &'static str),
+}
+
+/// The end of a command line, and how our tool differs from that of 3.9 there.
+const DIFFERENCES: &[(&str, Difference)] = &[
+    ("--delete --topic x.*", Difference::Explains("The pattern 'x.*' takes these topics: x1, x2")),
+    ("--describe --group nothing --state", Difference::Fails),
+    ("--describe --group nothing --members", Difference::Fails),
+    ("--describe --group \"\"", Difference::Fails),
+    ("--group g1 --topic nothing --to-earliest --execute", Difference::Fails),
+    ("--to-datetime foo --dry-run", Difference::Fails),
+    ("--by-duration foo --dry-run", Difference::Fails),
+    (
+        "--by-duration -PT1H --dry-run --export",
+        Difference::Moves(
+            "Warn: Partition 0 from topic one is empty. Falling back to latest known offset.",
+        ),
+    ),
+    ("--delete-offsets --group g1 --topic nothing", Difference::Fails),
+    (
+        "--delete-offsets --group g1 --topic nothing",
+        Difference::Replaces(
+            "Request succeed for deleting offsets with topic nothing group g1",
+            "Error: Encounter some partition level error, see the follow-up details:",
+        ),
+    ),
+    ("--delete-offsets --group nothing --topic one:0", Difference::Fails),
+    ("--delete --group nothing", Difference::Fails),
+    ("--describe --group g --timeout x", Difference::Fails),
+];
+
+impl Difference {
+    /// Makes of Java's outcome the one that our tool has to have.
+    fn apply(self, (code, out, err): &mut Outcome) {
+        match self {
+            Self::Fails => *code += 1,
+            Self::Explains(text) => *err += &format!("\n{text}\n"),
+            Self::Moves(text) => {
+                *out = out.replace(text, "");
+                *err += &format!("\n{text}\n");
+            }
+            Self::Replaces(theirs, ours) => *out = out.replace(theirs, ours),
+        }
+    }
+}
 
 struct Line {
     text: String,
@@ -211,7 +271,13 @@ fn compare(release: &Release, recording: Option<&str>) {
         let (lines, server, _broker) = side("java");
         let outcomes = lines.iter().zip(by_java(java, release, &lines));
         outcomes
-            .map(|(line, (code, out, err))| {
+            .map(|(line, mut outcome)| {
+                let differences = release.differences.iter();
+                for (_, difference) in differences.filter(|(end, _)| line.text.ends_with(end)) {
+                    difference.apply(&mut outcome);
+                }
+
+                let (code, out, err) = outcome;
                 let shown = |text: &str| shown(&line.words[0], &text.replace(&server, "SERVER"));
                 // the trace of what is on standard output already
                 let is_traced = !out.trim().is_empty() && err.contains("\tat ");
@@ -284,9 +350,9 @@ fn acls_of_apaches_broker() {
     ));
     let removed = "--remove --force --allow-principal User:a --operation Create --topic t";
     run(&format!("kafka-acls --bootstrap-server SERVER {removed}"));
-    let removed = "--remove --topic t <<< n\\n";
-    let asked = run(&format!("kafka-acls --bootstrap-server SERVER {removed}"));
-    assert!(asked.contains(&"(y/n)".to_owned()), "{asked:?}");
+    let declined = "kafka-acls --bootstrap-server SERVER --remove --topic t <<< n\\n";
+    let (code, asked, _) = by_ours(&line(declined, &server));
+    assert!(code == 1 && asked.contains("(y/n)"), "{asked}");
     let listed = run(LIST);
     let has = |listed: &[String], word: &str| listed.iter().any(|one| one.starts_with(word));
     assert!(has(&listed, "operation=WRITE") && has(&listed, "(principal=User:b"));

@@ -26,6 +26,7 @@ use super::runs::{self, RunDetails};
 use super::{Options, census, group_offsets, prune, retention, segments, topic_list, verify};
 use crate::shared::listing::is_stranded;
 use crate::shared::options::TopicFilter;
+use crate::shared::selection::Selection;
 
 /// Time after which the copied records are written to the manifest. An interrupted run loses only the later ones.
 const SAVE_INTERVAL_MS: u64 = 5_000;
@@ -89,7 +90,7 @@ struct Run<'a> {
     details: &'a mut RunDetails,
     pauses: Pauses,
     accepts_missed: bool,
-    skipped: Option<TopicFilter>,
+    skipped: Option<Selection>,
     failures: usize,
     /// ranges of offsets that the backup does not have, although their partitions have not failed
     misses: usize,
@@ -226,7 +227,7 @@ async fn run_pass(
         details,
         pauses: Pauses { since_save: Clock::start(), disk },
         accepts_missed: options.accept_missed,
-        skipped: options.skip_records.as_deref().map(TopicFilter::new).transpose()?,
+        skipped: options.skip_records.as_deref().map(Selection::parse).transpose()?,
         failures: 0,
         misses: *misses,
         topics: 0,

@@ -174,13 +174,9 @@ pub(super) fn add_replicas_command(facts: &Facts, topic: &str) -> String {
     let factor = if brokers == 2 && is_second_enough { 2 } else { REPLICATED_FROM };
     let condition = if brokers < factor { "once three brokers run: " } else { "" };
 
-    // The option is a regular expression, in which a period would match other topics.
-    let pattern = match name_or(topic, "TOPIC") {
-        name if name.contains('.') => format!("'{}'", name.replace('.', "[.]")),
-        name => name.to_owned(),
-    };
+    let name = name_or(topic, "TOPIC");
     format!(
-        "{condition}kafka-topics.sh --bootstrap-server {} --alter --topic {pattern} --replication-factor {factor}",
+        "{condition}kafka-topics.sh --bootstrap-server {} --alter --topic {name} --replication-factor {factor}",
         facts.broker_address()
     )
 }

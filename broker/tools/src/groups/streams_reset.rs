@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use broker_common::flags::{Table, flag, options, takes_value};
 use kafka_record_tools::errors::{Failure, exception_with_reason, format_exception};
-use kafka_record_tools::shared::listing::fetch_all_topics;
+use kafka_record_tools::shared::listing::{fetch_all_topics, has_incomplete_list, list_all_groups};
 use kafka_record_tools::shared::options::{
     AdminClient, COMMAND_CONFIG, Tool, on_standard_error, parse, split_list,
 };
@@ -117,6 +117,8 @@ async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
         reset.topics.insert(name.to_string(), partitions.collect());
     }
 
+    // A failure of this lookup has to come before the offsets move.
+    let longer_ids = reset.find_longer_ids().await?;
     if options.dry_run {
         println!(
             "----Dry run displays the actions which will be performed when running Streams Reset Tool----"
@@ -124,7 +126,7 @@ async fn execute(id: &str, options: &Options) -> Result<i32, Failure> {
     }
 
     let has_all_topics = reset.reset_offsets().await?;
-    let internal = reset.internal_topics()?;
+    let internal = reset.internal_topics(&longer_ids)?;
     if !options.dry_run && !internal.is_empty() {
         delete_topics(&reset.cluster, &internal).await?;
     }
@@ -312,14 +314,43 @@ impl Reset<'_> {
         Ok(offsets)
     }
 
+    /// Returns the groups of other applications whose topics look like those of this one, such as `ID-v2`.
+    async fn find_longer_ids(&self) -> Result<Vec<String>, Failure> {
+        let has_candidates = self.topics.keys().any(|name| is_internal_of(self.id, name));
+        if !has_candidates || !self.options.internal_topics.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let groups = list_all_groups(&self.cluster, &[], &[]).await?;
+        if has_incomplete_list() {
+            return Err(Failure::new(
+                "Without all groups, the topics of other applications cannot be recognized. Name those to delete in \
+                 --internal-topics.",
+            ));
+        }
+
+        let ids = groups.into_iter().map(|group| group.group_id.to_string());
+        Ok(ids.filter(|other| begins_with_id(other, self.id)).collect())
+    }
+
     /// Returns the topics to delete, and prints them.
-    fn internal_topics(&self) -> Result<Vec<&str>, Failure> {
+    fn internal_topics(&self, longer_ids: &[String]) -> Result<Vec<&str>, Failure> {
         let options = self.options;
         let of_user = [names(&options.input_topics), names(&options.intermediate_topics)].concat();
         let all = self.topics.keys().map(String::as_str);
         let mut topics: Vec<&str> =
             all.filter(|name| is_internal_of(self.id, name) && !of_user.contains(name)).collect();
         let mut kind = "inferred";
+
+        topics.retain(|name| {
+            let owner = longer_ids.iter().find(|other| begins_with_id(name, other));
+            if let Some(owner) = owner {
+                eprintln!(
+                    "Keeping {name}, which may belong to the application {owner}. To delete it, name it in --internal-topics."
+                );
+            }
+            owner.is_none()
+        });
 
         // An empty value must not stand for all topics.
         if !options.internal_topics.is_empty() {
@@ -376,6 +407,10 @@ fn format_member(member: &DescribedGroupMember) -> String {
     )
 }
 
+fn begins_with_id(name: &str, id: &str) -> bool {
+    name.strip_prefix(id).is_some_and(|rest| rest.starts_with('-'))
+}
+
 /// Whether Kafka Streams gives such a name to a topic of this application.
 fn is_internal_of(id: &str, topic: &str) -> bool {
     const ENDINGS: [&str; 4] = [
@@ -392,8 +427,7 @@ fn is_internal_of(id: &str, topic: &str) -> bool {
         let is_number = !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit());
         is_number && JOINS.iter().any(|join| start.ends_with(join))
     });
-    topic.starts_with(&format!("{id}-"))
-        && (is_join || ENDINGS.iter().any(|ending| topic.ends_with(ending)))
+    begins_with_id(topic, id) && (is_join || ENDINGS.iter().any(|ending| topic.ends_with(ending)))
 }
 
 async fn delete_topics(cluster: &Cluster, topics: &[&str]) -> Result<(), Failure> {

@@ -23,7 +23,9 @@ use tokio::time::timeout;
 use self::formatter::Formatter;
 use self::options::Options;
 use crate::errors::Failure;
-use crate::shared::closing::{END_TIME, Place, close_consumer};
+use crate::shared::closing::{
+    END_TIME, MAX_URGENT_READER_STALL, Place, close_consumer, find_pending_offsets, write_records,
+};
 use crate::shared::consuming::{connect, consumer_options, reset};
 use crate::shared::options::{Tool, TopicFilter, on_standard_error, parse};
 use crate::shared::output::{Output, while_read};
@@ -54,22 +56,24 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
 
     let mut shown = Shown::new(build_formatter(options)?, options);
     let mut consumer = build_consumer(options).await?;
+    if consumer.has_auto_commit() {
+        shown.out.follow_pipe();
+    }
+
     let mut interrupt = Interrupt::listen(END_TIME)?;
-    let mut code = 0;
     let work = print_messages(&mut consumer, &mut shown, options.timeout_ms);
     let ended = interrupt.run_until_signal(work).await;
 
-    // As in Java only what can't be shown is a failure of the program.
-    match &ended {
-        Ok(Ok(None)) => {}
-        Ok(Ok(Some(failure))) => {
-            tracing::error!("Unknown error when running consumer: {failure}");
-            code = 1;
+    let mut code = 0;
+    if let Ok(Err(stop)) = ended {
+        code = stop.exit_code();
+        match stop {
+            Stop::Timeout => tracing::error!("{TERMINATING}: {TIMEOUT_EXCEPTION}"),
+            Stop::Failed(failure) => tracing::error!("{TERMINATING}: {failure}"),
+            Stop::Unprintable(failure, _) => {
+                tracing::error!("Unknown error when running consumer: {failure}");
+            }
         }
-        Ok(Err(failure)) => {
-            tracing::error!("Error processing message, terminating consumer process: {failure}");
-        }
-        Err(_) => {}
     }
 
     close_consumer(consumer, &mut shown.out, &mut interrupt).await;
@@ -81,6 +85,39 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
     Ok(code)
 }
 
+const TERMINATING: &str = "Error processing message, terminating consumer process";
+const TIMEOUT_EXCEPTION: &str = "org.apache.kafka.common.errors.TimeoutException";
+
+/// The end of a consumer that still wants messages.
+enum Stop {
+    /// No message has come within `--timeout-ms`.
+    Timeout,
+    /// The formatter has refused the message at this place, at which the group has to continue.
+    Unprintable(Failure, Place),
+    Failed(Failure),
+}
+
+impl Stop {
+    fn exit_code(&self) -> i32 {
+        i32::from(!matches!(self, Self::Timeout))
+    }
+}
+
+impl From<Failure> for Stop {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+impl From<ConsumerError> for Stop {
+    fn from(error: ConsumerError) -> Self {
+        Self::Failed(Failure::new(error.to_string()))
+    }
+}
+
+/// The longest poll while records wait in the pipe. After each one, the commits follow the reader.
+const PENDING_POLL_TIME: Duration = Duration::from_millis(200);
+
 /// Size of the output after which no further message is taken before a write.
 const MAX_BUFFERED_BYTES: usize = 1 << 16;
 
@@ -90,8 +127,8 @@ struct Shown {
     count: i64,
     most: i64,
     skip_errors: bool,
-    /// why a message could not be shown
-    failure: Option<Failure>,
+    /// set by a message that could not be shown
+    stop: Option<Stop>,
 }
 
 impl Shown {
@@ -102,7 +139,7 @@ impl Shown {
             count: 0,
             most: options.max_messages.unwrap_or(-1),
             skip_errors: options.skip_message_on_error,
-            failure: None,
+            stop: None,
         }
     }
 
@@ -113,69 +150,80 @@ impl Shown {
     /// Takes a message; breaks after the last one, when the buffer is full, and when one can't be shown.
     fn print_message(&mut self, message: &Delivered<'_>) -> ControlFlow<()> {
         self.count += 1;
+        let place = ((message.topic.clone(), message.partition), message.record.offset);
         let begin = self.out.buffer.len();
         if let Err(failure) = self.formatter.write(message, &mut self.out.buffer) {
             self.out.buffer.truncate(begin);
             if !self.skip_errors {
-                self.failure = Some(failure);
+                self.stop = Some(Stop::Unprintable(failure, place));
                 return ControlFlow::Break(());
             }
             tracing::error!("Error processing message, skipping this message: {failure}");
         }
 
-        let partition = (message.topic.clone(), message.partition);
-        self.out.mark((partition, message.record.offset), begin);
-        if self.out.size() > MAX_BUFFERED_BYTES || !self.wants_more() {
+        // A message without text cannot be lost, and the pipe would not limit the number of its marks.
+        if self.out.buffer.len() > begin {
+            self.out.mark(place, begin);
+        }
+        if self.out.buffer.len() > MAX_BUFFERED_BYTES || !self.wants_more() {
             return ControlFlow::Break(());
         }
         ControlFlow::Continue(())
     }
 
-    /// Writes the messages. Returns whether that has succeeded.
-    async fn flush(&mut self) -> bool {
-        let is_written = self.out.flush().await;
-        self.out.take_written();
-        is_written
-    }
-
     fn count_written(&self) -> i64 {
-        self.count - self.out.unwritten().count() as i64
+        self.count - self.out.count_unwritten() as i64
     }
 }
 
-/// Shows messages until enough are, none came in time, or one can't be shown: that one's failure.
+/// Shows messages until there are enough, or the output is lost.
 async fn print_messages(
     consumer: &mut Consumer,
     shown: &mut Shown,
     timeout_ms: Option<i64>,
-) -> Result<Option<Failure>, Failure> {
+) -> Result<(), Stop> {
     let wait = timeout_ms.and_then(|ms| u64::try_from(ms).ok());
     let wait = wait.map_or(Duration::MAX, Duration::from_millis);
-    let failed = |e: ConsumerError| Failure::new(e.to_string());
     let mut last_message = Instant::now();
     while shown.wants_more() {
+        // A member that takes a partition over would get the records in the pipe again.
+        if consumer.is_rebalance_due() && shown.out.has_unread_bytes() {
+            let paused = Instant::now();
+            consumer.keep_alive(shown.out.wait_for_reader(MAX_URGENT_READER_STALL)).await?;
+            last_message += paused.elapsed();
+        }
+
+        let pending = find_pending_offsets(&mut shown.out);
+        let poll_time = (!pending.is_empty()).then_some(PENDING_POLL_TIME);
+        consumer.set_pending(pending);
+
         let left = wait.saturating_sub(last_message.elapsed());
-        let Some(polled) = while_read(timeout(left, consumer.poll(None))).await else {
+        let Some(polled) = while_read(timeout(left, consumer.poll(poll_time))).await else {
             break;
         };
-        polled
-            .map_err(|_| Failure::new("org.apache.kafka.common.errors.TimeoutException"))?
-            .map_err(failed)?;
+        if !polled.map_err(|_| Stop::Timeout)?? {
+            continue;
+        }
 
         let before = shown.count;
         let drained = consumer.drain_records(|message| shown.print_message(&message));
-        let is_written = consumer.keep_alive(shown.flush()).await.map_err(failed)?;
-        if shown.failure.is_some() || !is_written {
-            return Ok(shown.failure.take());
+        if let Some(Stop::Unprintable(_, (partition, offset))) = &shown.stop {
+            consumer.seek(partition.clone(), *offset);
         }
-        drained.map(drop).map_err(failed)?;
+
+        let is_written = write_records(consumer, &mut shown.out).await?;
+        shown.stop.take().map_or(Ok(()), Err)?;
+        if !is_written {
+            break;
+        }
+        drained.map(drop)?;
 
         // A fetch may have only markers and aborted records.
         if shown.count > before {
             last_message = Instant::now();
         }
     }
-    Ok(None)
+    Ok(())
 }
 
 fn build_formatter(options: &Options) -> Result<Formatter, Failure> {

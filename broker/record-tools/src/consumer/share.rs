@@ -1,5 +1,5 @@
 //! `kafka-console-share-consumer`: prints the records that a share group hands to this member, and acknowledges them (Java:
-//! `ConsoleShareConsumer` of 4.3). A record is acknowledged only after it was written to standard output.
+//! `ConsoleShareConsumer` of 4.3). A record is acknowledged only after it was delivered to standard output.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -12,18 +12,23 @@ use proto_runtime::process::signals::Interrupt;
 use tokio::time::timeout;
 
 use super::formatter::Formatter;
-use super::formatter_properties;
+use super::{TERMINATING, TIMEOUT_EXCEPTION, formatter_properties};
 use crate::errors::Failure;
-use crate::shared::closing::{CLOSE_TIME, END_TIME};
+use crate::shared::closing::{
+    CLOSE_TIME, END_TIME, MAX_READER_STALL, finish_output, is_reader_behind,
+};
 use crate::shared::consuming::connect_to_share_group;
 use crate::shared::options::{ALWAYS, BOOTSTRAP_SERVER, Parser, run_tool};
-use crate::shared::output::{Output, while_read};
+use crate::shared::output::{Output, has_reader, report_lost_output, while_read};
 use crate::shared::settings::Settings;
+use crate::shared::status::note_failure;
 
 const ABOUT: &str = "This tool helps to read data from Kafka topics using share groups and outputs it to standard output.";
 
 /// The default of `group.id` and of `client.id`.
 const NAME: &str = "console-share-consumer";
+/// The interval at which the records in a pipe get their locks again. By default a group's locks last for at least 15 s.
+const RENEW_INTERVAL: Duration = Duration::from_secs(3);
 
 options! {
     Options {
@@ -85,41 +90,77 @@ async fn consume(options: Options) -> Result<i32, Failure> {
     let mut interrupt = Interrupt::listen(END_TIME)?;
     let mut count = 0;
     let mut out = Output::new();
+    out.follow_pipe();
     let work = print_messages(&mut consumer, &options, &formatter, outcome, &mut count, &mut out);
     let ended = interrupt.run_until_signal(work).await;
 
     let code = match &ended {
         Ok(Ok(())) => 0,
         Ok(Err(failure)) => {
-            tracing::error!("Error processing message, terminating consumer process: {failure}");
+            tracing::error!("{TERMINATING}: {failure}");
             1
         }
         Err(signal) => *signal,
     };
 
-    acknowledge_written(&mut consumer, &mut out);
-    if let Some(end) = out.find_interrupted(&interrupt) {
-        // The reader may have stalled, and the user may not wait for it.
+    if is_reader_behind(&mut out, &interrupt) {
+        acknowledge_delivered(&mut consumer, &mut out);
         let acknowledged = timeout(interrupt.left_of(CLOSE_TIME), consumer.send_acknowledgements());
-        let _ = tokio::join!(acknowledged, out.finish_record(end, &mut interrupt));
-        acknowledge_written(&mut consumer, &mut out);
+        let _ = tokio::join!(acknowledged, finish_output(&mut out, &mut interrupt));
+    } else {
+        finish_output(&mut out, &mut interrupt).await;
     }
+    acknowledge_delivered(&mut consumer, &mut out);
 
     let close = consumer.close(interrupt.left_of(CLOSE_TIME));
-    interrupt.finish("the brokers, to acknowledge records and to leave the group", close).await;
-    eprintln!("Processed a total of {} messages", count - out.unwritten().count());
+    if !interrupt.finish("the brokers, to acknowledge records and to leave the group", close).await
+    {
+        note_failure();
+    }
+    eprintln!("Processed a total of {} messages", count - out.count_unwritten());
     if options.enable_systest_events {
         println!("shutdown_complete");
     }
     Ok(interrupt.code().unwrap_or(code))
 }
 
-/// The partition and the offset of a record, and its outcome once it is written.
+/// The partition and the offset of a record, and its outcome once it is delivered.
 type Pending = (i32, i64, Acknowledgement);
 
-fn acknowledge_written(consumer: &mut ShareConsumer, out: &mut Output<Pending>) {
-    for (partition, offset, outcome) in out.take_written() {
+fn acknowledge_delivered(consumer: &mut ShareConsumer, out: &mut Output<Pending>) {
+    for (partition, offset, outcome) in out.take_delivered() {
         consumer.acknowledge(partition, offset, outcome);
+    }
+}
+
+/// Writes the records of a poll, and waits until the reader has them, has ended, or has taken nothing for `max_stall`.
+async fn deliver_records(
+    consumer: &mut ShareConsumer,
+    out: &mut Output<Pending>,
+    max_stall: Duration,
+) -> Result<(), Failure> {
+    loop {
+        let delivery = async {
+            if !out.flush().await {
+                return Err(Failure::new(
+                    "the last records were not printed, and return to the group",
+                ));
+            }
+            out.wait_for_reader(max_stall).await;
+            Ok(())
+        };
+        let ended = consumer.keep_alive(timeout(RENEW_INTERVAL, delivery)).await;
+        acknowledge_delivered(consumer, out);
+        if let Ok(result) = ended.map_err(|error| Failure::new(error.to_string()))? {
+            return result;
+        }
+
+        // The records of a reader that hangs have to return to the group.
+        consumer.send_acknowledgements().await;
+        if out.stalled_for() < MAX_READER_STALL {
+            let pending = out.pending().map(|(partition, offset, _)| (*partition, *offset));
+            consumer.renew_locks(pending).await;
+        }
     }
 }
 
@@ -162,6 +203,8 @@ async fn print_messages(
     let wait = options.timeout_ms.and_then(|ms| u64::try_from(ms).ok());
     let wait = wait.map_or(Duration::MAX, Duration::from_millis);
     let mut left = options.max_messages.filter(|most| *most >= 0);
+    let ends_by_itself = left.is_some() || wait < Duration::MAX;
+    let max_stall = if ends_by_itself { MAX_READER_STALL } else { Duration::MAX };
     let failed = |e: ConsumerError| Failure::new(e.to_string());
     while left != Some(0) {
         let Some(polled) = while_read(timeout(wait, consumer.poll(left))).await else {
@@ -169,9 +212,7 @@ async fn print_messages(
         };
         let Ok(polled) = polled else {
             // As in Java, this is no failure of the program.
-            tracing::error!(
-                "Error processing message, terminating consumer process: org.apache.kafka.common.errors.TimeoutException"
-            );
+            tracing::error!("{TERMINATING}: {TIMEOUT_EXCEPTION}");
             break;
         };
 
@@ -198,13 +239,14 @@ async fn print_messages(
             flow
         });
 
-        if !consumer.keep_alive(out.flush()).await.map_err(failed)? {
-            return Err(Failure::new("the last records were not printed, and return to the group"));
-        }
-
-        acknowledge_written(consumer, out);
+        deliver_records(consumer, out, max_stall).await?;
         unprintable.map_or(Ok(()), Err)?;
-        if drained.map_err(failed)?.is_break() {
+
+        let has_pending = out.pending().next().is_some();
+        if has_pending && !has_reader() {
+            report_lost_output();
+        }
+        if drained.map_err(failed)?.is_break() || has_pending {
             break;
         }
     }

@@ -23,12 +23,15 @@ use tokio::time::timeout;
 
 use super::old_group::{OldGroup, Wanted};
 use super::options::Options;
-use super::{Shown, build_formatter};
+use super::{Shown, Stop, build_formatter};
 use crate::errors::Failure;
-use crate::shared::closing::{CLOSE_TIME, END_TIME};
+use crate::shared::closing::{
+    CLOSE_TIME, END_TIME, find_pending_offsets, finish_output, is_reader_behind,
+};
 use crate::shared::options::TopicFilter;
 use crate::shared::output::while_read;
 use crate::shared::settings::Settings;
+use crate::shared::status::note_failure;
 use crate::shared::znodes;
 
 struct OldConsumer {
@@ -39,6 +42,8 @@ struct OldConsumer {
     reset: i64,
     commit_interval: Option<Duration>,
     committed: BTreeMap<TopicPartition, i64>,
+    /// the first offset of each partition that the reader does not have yet
+    pending: BTreeMap<TopicPartition, i64>,
 }
 
 /// The settings that the properties give.
@@ -134,33 +139,41 @@ pub(super) async fn consume(options: &Options, connect: &str) -> Result<i32, Fai
         reset: if options.from_beginning { EARLIEST } else { LATEST },
         commit_interval: plan.commit_interval,
         committed: BTreeMap::new(),
+        pending: BTreeMap::new(),
     };
+    if plan.commit_interval.is_some() && !plan.own_group {
+        shown.out.follow_pipe();
+    }
 
     let mut interrupt = Interrupt::listen(END_TIME)?;
     let ended = interrupt.run_until_signal(consumer.run(&mut shown, options.timeout_ms));
-    if let Ok(Err(failure)) = ended.await {
-        tracing::error!("Error processing message, stopping consumer: {failure}");
+    let mut code = 0;
+    if let Ok(Err(stop)) = ended.await {
+        code = stop.exit_code();
+        let why = match stop {
+            Stop::Timeout => Failure::new("kafka.consumer.ConsumerTimeoutException"),
+            Stop::Unprintable(failure, _) | Stop::Failed(failure) => failure,
+        };
+        tracing::error!("Error processing message, stopping consumer: {why}");
     }
 
     let out = &mut shown.out;
-    out.take_written();
-    for (partition, offset) in out.unwritten() {
-        consumer.fetcher.seek(partition.clone(), *offset);
-    }
-    if let Some(end) = out.find_interrupted(&interrupt) {
+    if is_reader_behind(out, &interrupt) {
+        consumer.pending = find_pending_offsets(out);
         let committed = timeout(interrupt.left_of(CLOSE_TIME), consumer.commit());
-        let _ = tokio::join!(committed, out.finish_record(end, &mut interrupt));
-        for (partition, offset) in out.take_written() {
-            consumer.fetcher.seek(partition, offset + 1);
-        }
+        let _ = tokio::join!(committed, finish_output(out, &mut interrupt));
+    } else {
+        finish_output(out, &mut interrupt).await;
     }
+    consumer.pending = find_pending_offsets(out);
 
     eprintln!("Consumed {} messages", shown.count_written());
     let close = timeout(interrupt.left_of(CLOSE_TIME), consumer.close(plan.own_group));
     if interrupt.finish("ZooKeeper, to commit and to leave the group", close).await.is_err() {
+        note_failure();
         tracing::warn!("ZooKeeper has not answered, so the last offsets may not be committed.");
     }
-    Ok(interrupt.code().unwrap_or(0))
+    Ok(interrupt.code().unwrap_or(code))
 }
 
 /// Java: `group_host-time-random`.
@@ -174,7 +187,7 @@ fn consumer_id(group: &str) -> String {
 }
 
 impl OldConsumer {
-    async fn run(&mut self, shown: &mut Shown, timeout_ms: Option<i64>) -> Result<(), Failure> {
+    async fn run(&mut self, shown: &mut Shown, timeout_ms: Option<i64>) -> Result<(), Stop> {
         self.group.register(now_ms()).await?;
         self.rebalance().await?;
         let message_timeout = timeout_ms.and_then(|ms| u64::try_from(ms).ok());
@@ -191,10 +204,13 @@ impl OldConsumer {
             }
 
             let drained = self.fetcher.drain_records(&mut |message| shown.print_message(&message));
-            let is_written = shown.flush().await;
-            if let Some(failure) = shown.failure.take() {
-                return Err(failure);
+            if let Some(Stop::Unprintable(_, (partition, offset))) = &shown.stop {
+                self.fetcher.seek(partition.clone(), *offset);
             }
+
+            let is_written = shown.out.flush().await;
+            self.pending = find_pending_offsets(&mut shown.out);
+            shown.stop.take().map_or(Ok(()), Err)?;
             if !is_written {
                 break;
             }
@@ -203,7 +219,7 @@ impl OldConsumer {
             if shown.count > before {
                 last_message = Instant::now();
             } else if message_timeout.is_some_and(|p| last_message.elapsed() >= p) {
-                return Err(Failure::new("kafka.consumer.ConsumerTimeoutException"));
+                return Err(Stop::Timeout);
             }
 
             if self.commit_interval.is_some_and(|i| last_commit.elapsed() >= i) {
@@ -222,6 +238,7 @@ impl OldConsumer {
             done = done.and(self.group.delete_group().await);
         }
         if let Err(failure) = done {
+            note_failure();
             tracing::warn!("The last offsets may not be committed: {failure}");
         }
         self.group.close().await;
@@ -274,7 +291,12 @@ impl OldConsumer {
             };
         }
 
-        self.committed.clone_from(&positions);
+        // The committed offset of a partition that stays ours may be below its position.
+        self.committed.retain(|partition, _| positions.contains_key(partition));
+        for (partition, offset) in &positions {
+            self.committed.entry(partition.clone()).or_insert(*offset);
+        }
+
         positions.extend(fresh);
         self.fetcher.assign(positions);
         Ok(())
@@ -297,12 +319,14 @@ impl OldConsumer {
         if self.commit_interval.is_none() {
             return Ok(());
         }
-        for (partition, offset) in self.fetcher.positions() {
+
+        let offsets = self.fetcher.offsets_to_commit(&self.pending, &self.committed);
+        for (partition, offset) in &offsets {
             if self.committed.get(partition) != Some(offset) {
                 self.group.commit(partition, *offset).await?;
             }
         }
-        self.committed.clone_from(self.fetcher.positions());
+        self.committed = offsets;
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::{format_event, json_string, print_event};
 use crate::errors::Failure;
-use crate::shared::closing::{END_TIME, Place, close_consumer};
+use crate::shared::closing::{END_TIME, Place, close_consumer, write_records};
 use crate::shared::consuming::{connect, consumer_options, reset};
 use crate::shared::options::{ALWAYS, Parser, run_tool};
 use crate::shared::output::{Output, while_read};
@@ -105,14 +105,13 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
         assigned: Vec::new(),
         out: Output::new(),
     };
-    let ended = match interrupt.run_until_signal(reader.run()).await {
-        Ok(done) => {
-            if let Err(failure) = done {
-                tracing::error!("Error during processing, terminating consumer process: {failure}");
-            }
-            None
+    let code = match interrupt.run_until_signal(reader.run()).await {
+        Ok(Ok(())) => 0,
+        Ok(Err(failure)) => {
+            tracing::error!("Error during processing, terminating consumer process: {failure}");
+            1
         }
-        Err(signal) => Some(signal),
+        Err(signal) => signal,
     };
 
     close_consumer(reader.consumer, &mut reader.out, &mut interrupt).await;
@@ -120,7 +119,7 @@ async fn consume(options: &Options) -> Result<i32, Failure> {
         print!("{}", format_partitions("partitions_revoked", &reader.assigned));
     }
     print_event("shutdown_complete", &[]);
-    Ok(ended.unwrap_or(0))
+    Ok(code)
 }
 
 fn format_partitions(event: &str, partitions: &[TopicPartition]) -> String {
@@ -172,24 +171,24 @@ impl Reader<'_> {
             if has_records {
                 self.read().map_err(|e| failed(&e))?;
             }
-            self.flush().await?;
+            if !self.flush().await? {
+                break;
+            }
 
             if has_records && !self.options.enable_autocommit {
                 self.commit().await;
-                self.flush().await?;
+                if !self.flush().await? {
+                    break;
+                }
             }
         }
         Ok(())
     }
 
-    async fn flush(&mut self) -> Result<(), Failure> {
-        let flushed = self.consumer.keep_alive(self.out.flush()).await;
-        if !flushed.map_err(|error| Failure(error.to_string()))? {
-            return Err(Failure::new("the last events were not printed"));
-        }
-
-        self.out.take_written();
-        Ok(())
+    /// Returns whether the events are written.
+    async fn flush(&mut self) -> Result<bool, Failure> {
+        let written = write_records(&mut self.consumer, &mut self.out).await;
+        written.map_err(|error| Failure(error.to_string()))
     }
 
     fn read(&mut self) -> Result<(), proto_client::kafka_client::consumer::ConsumerError> {
@@ -250,8 +249,7 @@ impl Reader<'_> {
 
         // The records of one poll count as written only with their summary.
         for (partition, summary) in read {
-            self.out.mark((partition.clone(), summary.least), 0);
-            self.out.mark((partition, summary.most), 0);
+            self.out.mark((partition, summary.least), 0);
         }
         drained.map(drop)
     }

@@ -17,19 +17,19 @@ use proto::kafka::messages::offset_commit::{
 use tempfile::TempDir;
 
 /// More than a pipe takes.
-const RECORDS: usize = 2000;
-const CONSUMER: &str = "kafka-console-consumer --topic t --from-beginning --consumer-property heartbeat.interval.ms=100";
+pub(super) const RECORDS: usize = 2000;
+pub(super) const CONSUMER: &str = "kafka-console-consumer --topic t --from-beginning --consumer-property heartbeat.interval.ms=100";
 
 /// A broker with the topic `t`.
-struct Scene {
-    config: BrokerConfig,
-    _broker: Process,
-    _zookeeper: ZkServer,
-    dir: TempDir,
+pub(super) struct Scene {
+    pub(super) config: BrokerConfig,
+    pub(super) broker: Process,
+    pub(super) zookeeper: ZkServer,
+    pub(super) dir: TempDir,
 }
 
 /// A tool that ends with its test.
-struct Running(Child);
+pub(super) struct Running(pub(super) Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
@@ -39,34 +39,39 @@ impl Drop for Running {
 }
 
 impl Running {
-    fn lines(&mut self) -> Lines<BufReader<ChildStdout>> {
+    pub(super) fn lines(&mut self) -> Lines<BufReader<ChildStdout>> {
         BufReader::new(self.0.stdout.take().unwrap()).lines()
     }
 
-    fn wait_for_status(&mut self) -> Option<i32> {
+    pub(super) fn terminate(&self) {
+        kill(Pid::from_raw(self.0.id() as i32), Signal::SIGTERM).unwrap();
+    }
+
+    pub(super) fn wait_for_status(&mut self) -> Option<i32> {
         wait_until("the tool's end", || self.0.try_wait().unwrap().is_some());
         self.0.wait().unwrap().code()
     }
 }
 
 impl Scene {
-    fn new(partitions: usize) -> Self {
+    pub(super) fn new(partitions: usize) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
         let lines = [
             "offsets.topic.num.partitions=1",
             "group.initial.rebalance.delay.ms=0",
             "group.min.session.timeout.ms=100",
+            "group.share.min.record.lock.duration.ms=1000",
         ];
         let config =
             BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
-        let scene = Self { _broker: config.start(), config, _zookeeper: zookeeper, dir };
+        let scene = Self { broker: config.start(), config, zookeeper, dir };
         scene.create_topic(partitions);
         scene
     }
 
     /// Each batch is compressed, and has the records of two polls.
-    fn with_records() -> Self {
+    pub(super) fn with_records() -> Self {
         let scene = Self::new(1);
         let lines: String = (0..RECORDS).map(|number| format!("{number:0100}\n")).collect();
         let producer =
@@ -84,7 +89,7 @@ impl Scene {
         client.await_leaders("t");
     }
 
-    fn command(&self, line: &str) -> Command {
+    pub(super) fn command(&self, line: &str) -> Command {
         let mut command = Command::new(binary("kafka-tools"));
         command
             .args(line.split_whitespace())
@@ -92,11 +97,11 @@ impl Scene {
         command
     }
 
-    fn ask(&self, line: &str) -> String {
+    pub(super) fn ask(&self, line: &str) -> String {
         run(self.command(line), b"").stdout
     }
 
-    fn spawn(&self, line: &str, output: impl Into<Stdio>) -> Running {
+    pub(super) fn spawn(&self, line: &str, output: impl Into<Stdio>) -> Running {
         Running(
             self.command(line)
                 .stdin(Stdio::piped())
@@ -113,22 +118,22 @@ impl Scene {
         table.lines().filter_map(|row| row.split_whitespace().nth(column)?.parse().ok()).collect()
     }
 
-    fn committed(&self, group: &str) -> usize {
+    pub(super) fn committed(&self, group: &str) -> usize {
         self.describe(group, "--offsets", 3).iter().sum()
     }
 
     /// Returns the number of partitions of each member.
-    fn shares(&self, group: &str) -> Vec<usize> {
+    pub(super) fn shares(&self, group: &str) -> Vec<usize> {
         self.describe(group, "--members", 4)
     }
 
-    fn ends(&self) -> Vec<usize> {
+    pub(super) fn ends(&self) -> Vec<usize> {
         let ends = self.ask("kafka-get-offsets --topic t");
         ends.lines().filter_map(|line| line.rsplit(':').next()?.parse().ok()).collect()
     }
 }
 
-fn full_disk() -> Stdio {
+pub(super) fn full_disk() -> Stdio {
     File::options().write(true).open("/dev/full").unwrap().into()
 }
 
@@ -152,6 +157,7 @@ fn consumer_stays_in_its_group_behind_a_slow_reader() {
     assert!(are_members());
 
     assert!(consumer.lines().map(|line| line.unwrap().parse::<usize>().unwrap()).eq(0..RECORDS));
+    assert_eq!(consumer.wait_for_status(), Some(0));
     assert_eq!(scene.committed("g"), RECORDS);
 }
 
@@ -176,14 +182,14 @@ fn consumer_commits_only_the_records_that_it_has_written() {
         &format!("{CONSUMER} --group g")[..],
         "kafka-verifiable-consumer --topic t --group-id g --enable-autocommit",
     ] {
-        scene.spawn(line, full_disk()).wait_for_status();
+        assert_eq!(scene.spawn(line, full_disk()).wait_for_status(), Some(1), "{line}");
         assert_eq!(scene.committed("g"), 0, "{line}");
     }
 
     let mut consumer = scene.spawn(&format!("{CONSUMER} --group g"), Stdio::piped());
     let mut lines = consumer.lines().peekable();
     assert!(lines.peek().is_some());
-    kill(Pid::from_raw(consumer.0.id() as i32), Signal::SIGTERM).unwrap();
+    consumer.terminate();
     consumer.wait_for_status();
     assert!(scene.committed("g") <= lines.count());
 }
@@ -197,7 +203,7 @@ fn signal_does_not_tear_a_large_record() {
     let mut consumer = scene.spawn(&format!("{CONSUMER} --group g"), Stdio::piped());
     let mut output = BufReader::with_capacity(1, consumer.0.stdout.take().unwrap());
     output.fill_buf().unwrap();
-    kill(Pid::from_raw(consumer.0.id() as i32), Signal::SIGTERM).unwrap();
+    consumer.terminate();
     // The reader is slow, so the signal meets a full pipe.
     let_time_pass(Duration::from_millis(10));
 
@@ -240,17 +246,17 @@ fn stalled_reader_delays_no_commit_and_only_a_later_ctrl_c_ends_the_wait() {
 }
 
 #[test]
-fn share_consumer_accepts_exactly_the_records_that_it_has_written() {
+fn share_consumer_accepts_exactly_the_records_that_its_reader_has_taken() {
     let scene = Scene::with_records();
     scene.ask("kafka-configs --alter --entity-type groups --entity-name q --add-config share.auto.offset.reset=earliest");
     let line = "kafka-console-share-consumer --topic t --group q";
     let mut consumer = scene.spawn(line, Stdio::piped());
     let mut lines = consumer.lines().peekable();
     assert!(lines.peek().is_some());
-    kill(Pid::from_raw(consumer.0.id() as i32), Signal::SIGTERM).unwrap();
-    consumer.wait_for_status();
+    consumer.terminate();
 
     let mut printed: Vec<usize> = lines.map(|line| line.unwrap().parse().unwrap()).collect();
+    consumer.wait_for_status();
     let rest = scene.ask(&format!("{line} --max-messages {}", RECORDS - printed.len()));
     printed.extend(rest.lines().map(|line| line.parse::<usize>().unwrap()));
     printed.sort_unstable();

@@ -185,13 +185,33 @@ impl Fetcher {
         &self.positions
     }
 
-    /// Returns the positions as a group commits them.
-    pub(super) fn to_commit(&self) -> BTreeMap<TopicPartition, GroupOffset> {
+    /// Returns the offsets as a group commits them.
+    pub(super) fn add_epochs(
+        &self,
+        offsets: &BTreeMap<TopicPartition, i64>,
+    ) -> BTreeMap<TopicPartition, GroupOffset> {
         let with_epoch = |(partition, &offset): (&TopicPartition, &i64)| {
             let leader_epoch = self.epochs.to_commit(partition, offset);
             (partition.clone(), GroupOffset { offset, leader_epoch })
         };
-        self.positions.iter().map(with_epoch).collect()
+        offsets.iter().map(with_epoch).collect()
+    }
+
+    /// Returns the offsets to commit: each position, or the partition's first `pending` record, which its user does not have
+    /// yet. A pending record sets no `committed` offset back, because another member may have read on meanwhile.
+    pub fn offsets_to_commit(
+        &self,
+        pending: &BTreeMap<TopicPartition, i64>,
+        committed: &BTreeMap<TopicPartition, i64>,
+    ) -> BTreeMap<TopicPartition, i64> {
+        let mut offsets = self.positions.clone();
+        for (partition, first) in pending {
+            let limit = committed.get(partition).map_or(first, |offset| offset.max(first));
+            if let Some(offset) = offsets.get_mut(partition) {
+                *offset = (*offset).min(*limit);
+            }
+        }
+        offsets
     }
 
     /// Takes the epoch of an offset at which a group continues.

@@ -30,6 +30,9 @@ use super::membership::{GroupError, LEAVE_TIMEOUT, call_coordinator};
 
 /// The acknowledgement of an offset without a record.
 const GAP: i8 = 0;
+/// The acknowledgement that starts the lock of a record again (KIP-1222), and the first version that has it.
+const RENEW: i8 = 4;
+const RENEWING_VERSION: i16 = 2;
 /// The epoch that ends a session.
 const CLOSE: i32 = -1;
 /// The acquire mode in which the broker keeps to `max_records`, from version 2 on.
@@ -91,6 +94,7 @@ pub struct ShareConsumer {
     /// the records of one answer, and the leader that has sent it
     buffered: VecDeque<PartitionData>,
     source: i32,
+    has_lost_acknowledgements: bool,
 }
 
 impl ShareConsumer {
@@ -110,6 +114,7 @@ impl ShareConsumer {
             running: JoinSet::new(),
             buffered: VecDeque::new(),
             source: -1,
+            has_lost_acknowledgements: false,
         }
     }
 
@@ -175,9 +180,24 @@ impl ShareConsumer {
         self.acknowledge_at(self.source, false).await;
     }
 
-    /// Sends the last acknowledgements, and leaves the group. It takes `limit` at most.
-    pub async fn close(mut self, limit: Duration) {
+    /// Starts the locks of these records of the last poll again, each a partition and an offset. Older brokers cannot do that.
+    pub async fn renew_locks(&mut self, records: impl Iterator<Item = (i32, i64)>) {
+        let Some(session) = self.sessions.get_mut(&self.source) else { return };
+        let Some(connection) = &session.connection else { return };
+        if connection.version_of::<ShareAcknowledgeRequest>().unwrap_or(0) < RENEWING_VERSION {
+            return;
+        }
+
+        for (partition, offset) in records {
+            push_run(session.acknowledgements.entry(partition).or_default(), offset, offset, RENEW);
+        }
+        self.send_acknowledgements().await;
+    }
+
+    /// Sends the last acknowledgements, and leaves the group. It takes `limit` at most. Returns whether none of them has failed.
+    pub async fn close(mut self, limit: Duration) -> bool {
         let begun = Instant::now();
+        self.has_lost_acknowledgements = false;
         let confirmed = async {
             self.acknowledge_at(self.source, true).await;
             while self.sessions.values().any(|session| session.awaits_confirmation)
@@ -203,6 +223,7 @@ impl ShareConsumer {
             while self.close_next_session().await {}
         };
         let _ = timeout(limit.saturating_sub(begun.elapsed()).min(LEAVE_TIMEOUT), leave).await;
+        !self.has_lost_acknowledgements
     }
 
     /// Closes the session whose fetch ends next. Returns whether there was one.
@@ -254,6 +275,8 @@ impl ShareConsumer {
             ..Default::default()
         };
 
+        let is_renew_ack =
+            acknowledgements.values().flatten().any(|run| run.acknowledge_types == [RENEW]);
         let acknowledgements = acknowledgements.into_iter();
         let partitions = acknowledgements.map(|(partition_index, runs)| AcknowledgePartition {
             partition_index,
@@ -269,12 +292,14 @@ impl ShareConsumer {
             group_id: Some(self.options.group.clone()),
             member_id: Some(self.member_id.clone()),
             share_session_epoch: epoch,
+            is_renew_ack,
             topics: Vec::from_iter((!topic.partitions.is_empty()).then_some(topic)),
             ..Default::default()
         }
     }
 
-    fn report_lost_acknowledgements(&self, error: &str) {
+    fn report_lost_acknowledgements(&mut self, error: &str) {
+        self.has_lost_acknowledgements = true;
         let line = format!(
             "Acknowledgements have failed, and the group may get their records again: {error}"
         );

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{Consumer, ConsumerError, Subscription};
 use crate::kafka_client::assignor::Assignor;
-use crate::kafka_client::membership::{GroupError, Heartbeat};
+use crate::kafka_client::membership::{GroupError, Heartbeat, Membership};
 use crate::kafka_client::offsets::{TopicPartition, commit};
 
 /// One heartbeat without an answer does not hold up the next one.
@@ -23,18 +23,36 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) type Committed = (BTreeMap<TopicPartition, i64>, Option<String>);
 
 impl Consumer {
-    /// Takes the coordinator's answers, and commits or rebalances if that is due.
-    pub(super) async fn poll_group(&mut self) -> Result<(), ConsumerError> {
+    /// Sets the first offset of each partition that was handed out, but has not reached its user. No commit passes it.
+    pub fn set_pending(&mut self, first_offsets: BTreeMap<TopicPartition, i64>) {
+        self.pending = first_offsets;
+    }
+
+    /// Whether the consumer commits by itself.
+    pub fn has_auto_commit(&self) -> bool {
+        self.membership.is_some() && self.options.auto_commit.is_some()
+    }
+
+    /// Whether the next poll joins the group, and may so give partitions to other members.
+    pub fn is_rebalance_due(&self) -> bool {
+        // A member whose topics were deleted joins too, because its group would wait for it.
+        let has_reason = |member: &Membership| member.is_known() || !self.known.is_empty();
+        !self.joined && self.membership.as_ref().is_some_and(has_reason)
+    }
+
+    pub(super) fn take_coordinator_answers(&mut self) -> Result<(), ConsumerError> {
         while let Some(Ok(answer)) = self.heartbeats.try_join_next() {
             self.on_heartbeat(answer)?;
         }
         if let Some(Ok(committed)) = self.commits.try_join_next() {
             self.on_committed(committed);
         }
+        Ok(())
+    }
 
-        let Some(membership) = &self.membership else { return Ok(()) };
-        // A member whose topics were deleted joins too, because its group would wait for it.
-        if !self.joined && (membership.is_known() || !self.known.is_empty()) {
+    /// Commits or rebalances if that is due.
+    pub(super) async fn poll_group(&mut self) -> Result<(), ConsumerError> {
+        if self.is_rebalance_due() {
             return self.join().await;
         }
 
@@ -46,24 +64,29 @@ impl Consumer {
         Ok(())
     }
 
-    /// Runs the caller's `work` on the records of one poll. Heartbeats continue meanwhile, and no commit begins. After
-    /// `max.poll.interval.ms` the consumer leaves its group, and the next poll joins again.
+    /// Runs the caller's `work` on the records of one poll, and sends heartbeats meanwhile. After `max.poll.interval.ms` the
+    /// consumer commits up to the pending records and leaves its group. The next poll joins again.
     pub async fn keep_alive<T>(
         &mut self,
         work: impl Future<Output = T>,
     ) -> Result<T, ConsumerError> {
+        let options = self.membership.as_ref().map(Membership::options);
+        let limit = options.map_or(Duration::MAX, |options| options.max_poll_interval);
+        self.keep_alive_for(limit, work).await
+    }
+
+    /// As [`Self::keep_alive`], with another limit than `max.poll.interval.ms`.
+    pub async fn keep_alive_for<T>(
+        &mut self,
+        limit: Duration,
+        work: impl Future<Output = T>,
+    ) -> Result<T, ConsumerError> {
         let begun = Instant::now();
         let mut work = pin!(work);
-        while let Some(membership) = self.membership.as_mut().filter(|member| member.is_known()) {
-            let left = membership.options().max_poll_interval.saturating_sub(begun.elapsed());
+        while self.membership.as_ref().is_some_and(Membership::is_known) {
+            let left = limit.saturating_sub(begun.elapsed());
             if left.is_zero() {
-                tracing::warn!(
-                    "consumer poll timeout has expired: the records of one poll were not read within max.poll.interval.ms. \
-                     This consumer leaves its group, and continues at the last commit, or by auto.offset.reset. Raise that time."
-                );
-                self.heartbeats = JoinSet::new();
-                self.joined = false;
-                membership.leave("consumer poll timeout has expired.").await;
+                self.leave_for_slow_work().await;
                 break;
             }
 
@@ -75,6 +98,23 @@ impl Consumer {
             }
         }
         Ok(work.await)
+    }
+
+    async fn leave_for_slow_work(&mut self) {
+        tracing::warn!(
+            "consumer poll timeout has expired: the records of one poll were not read within max.poll.interval.ms. This \
+             consumer leaves its group, and joins it again when they are read. Raise that time."
+        );
+
+        // Without an offset, a member that takes the partitions over might begin at their end.
+        self.begin_auto_commit(COMMIT_TIMEOUT);
+        let _ = timeout(COMMIT_TIMEOUT, self.wait_for_commit()).await;
+
+        self.heartbeats = JoinSet::new();
+        self.joined = false;
+        if let Some(membership) = &mut self.membership {
+            membership.leave("consumer poll timeout has expired.").await;
+        }
     }
 
     /// Returns the time after which to call it again, unless an answer comes first.
@@ -126,7 +166,8 @@ impl Consumer {
             return Ok(());
         };
 
-        let mut kept = self.fetcher.positions().clone();
+        let former = self.fetcher.positions().clone();
+        let mut kept = former.clone();
         self.fetcher.assign(BTreeMap::new());
         let assigned = membership.join(&topics).await?;
         let heartbeat = membership.heartbeat_interval();
@@ -148,11 +189,25 @@ impl Consumer {
 
         let mut added = assigned.clone();
         added.retain(|partition| !kept.contains_key(partition));
-        let mut positions = BTreeMap::new();
+        let mut stored = BTreeMap::new();
         if !added.is_empty() {
-            for (partition, committed) in membership.fetch_committed(&added).await? {
-                positions.insert(partition.clone(), committed.offset);
-                self.fetcher.record_committed(partition, committed);
+            stored = membership.fetch_committed(&added).await?;
+        }
+
+        // If no other member has committed meanwhile, the former position neither skips nor repeats a record.
+        let mut positions = BTreeMap::new();
+        let mut resumed = BTreeMap::new();
+        for partition in &added {
+            let committed = stored.remove(partition);
+            let offset = committed.map(|committed| committed.offset);
+            positions.extend(offset.map(|offset| (partition.clone(), offset)));
+
+            if let Some(position) = former.get(partition)
+                && offset.as_ref() == self.committed.get(partition)
+            {
+                resumed.insert(partition.clone(), *position);
+            } else if let Some(committed) = committed {
+                self.fetcher.record_committed(partition.clone(), committed);
             }
         }
 
@@ -168,6 +223,7 @@ impl Consumer {
         }
         self.committed.retain(|at, _| kept.contains_key(at));
         self.committed.extend(positions.clone());
+        positions.extend(resumed);
 
         // A reset position is committed like any other: records that arrive while no member reads belong to this group too.
         added.retain(|partition| !positions.contains_key(partition));
@@ -217,14 +273,14 @@ impl Consumer {
         self.last_commit = Instant::now();
 
         let Some(membership) = &self.membership else { return };
-        let offsets = self.fetcher.positions().clone();
+        let offsets = self.fetcher.offsets_to_commit(&self.pending, &self.committed);
         if offsets.iter().all(|(partition, at)| self.committed.get(partition) == Some(at)) {
             return;
         }
 
         let who = membership.is_known().then(|| membership.committer());
         let cluster = self.cluster.with_retry_timeout(retry_timeout);
-        let with_epochs = self.fetcher.to_commit();
+        let with_epochs = self.fetcher.add_epochs(&offsets);
         self.commits.spawn(async move {
             let Some(who) = who else {
                 return (offsets, Some("this consumer is no longer a member".to_owned()));
@@ -257,7 +313,8 @@ impl Consumer {
     }
 
     /// Commits what was handed out, where commits go by themselves, and leaves the group. It takes `limit` at most.
-    pub async fn close(mut self, limit: Duration) {
+    /// Returns whether no commit has failed.
+    pub async fn close(mut self, limit: Duration) -> bool {
         let begun = Instant::now();
         let commit = async {
             loop {
@@ -269,7 +326,8 @@ impl Consumer {
                 }
             }
         };
-        if let Err(_) | Ok(Some((_, Some(_)))) = timeout(limit, commit).await {
+        let has_failed = matches!(timeout(limit, commit).await, Err(_) | Ok(Some((_, Some(_)))));
+        if has_failed {
             tracing::warn!(
                 "The last offsets are not committed, so the group may get their records again."
             );
@@ -279,5 +337,6 @@ impl Consumer {
             let left = limit.saturating_sub(begun.elapsed());
             let _ = timeout(left, membership.leave("the consumer is being closed")).await;
         }
+        !has_failed
     }
 }

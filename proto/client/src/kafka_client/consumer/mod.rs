@@ -83,6 +83,8 @@ pub struct Consumer {
     next_heartbeat: Instant,
     last_commit: Instant,
     committed: BTreeMap<TopicPartition, i64>,
+    /// the first offset of each partition that was handed out, and that no commit may pass yet
+    pending: BTreeMap<TopicPartition, i64>,
     /// set by a rebalance, until the caller takes it
     assigned: Option<Vec<TopicPartition>>,
     rebalancing: Duration,
@@ -118,6 +120,7 @@ impl Consumer {
             next_heartbeat: now,
             last_commit: now,
             committed: BTreeMap::new(),
+            pending: BTreeMap::new(),
             assigned: None,
             rebalancing: Duration::ZERO,
             created: now,
@@ -134,13 +137,20 @@ impl Consumer {
         self.rebalancing
     }
 
-    /// Fetches until [`Self::drain_records`] has records, or `wait` has passed. Returns whether it has any.
+    /// Fetches until [`Self::drain_records`] has records, or `wait` has passed. Returns whether it has any. If a
+    /// rebalance becomes due while records are [pending](Self::set_pending), it returns first, so that the caller can finish them.
     pub async fn poll(&mut self, wait: Option<Duration>) -> Result<bool, ConsumerError> {
         let begun = Instant::now();
+        let returns_for_rebalance = self.joined && !self.pending.is_empty();
 
         // One fetch serves many polls without a wait, and requests in flight need their turn.
         tokio::task::yield_now().await;
         loop {
+            self.take_coordinator_answers()?;
+            if returns_for_rebalance && self.is_rebalance_due() {
+                return Ok(false);
+            }
+
             self.poll_group().await?;
             let pause = self.begin_due_heartbeat();
             let left = wait.unwrap_or(Duration::MAX).saturating_sub(begun.elapsed());

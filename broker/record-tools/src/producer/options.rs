@@ -109,10 +109,8 @@ impl Options {
         Ok(RunOptions { security, topic, servers, client_id, producer })
     }
 
-    /// Flags stand over the file, and this tool's own defaults under it.
+    /// Flags stand over the file. The defaults are those of Java's library: its console producer gives up after 6 s.
     fn set_flags(&self, set: &mut Settings) {
-        set.set_default("retries", 3);
-        set.set_default("request.timeout.ms", 1500);
         let codec = self.compression_codec.as_ref();
         set.override_with_flag("compression.type", "compression-codec", codec);
 
@@ -137,6 +135,13 @@ impl Options {
 mod tests {
     use super::*;
     use broker_common::flags::Table;
+
+    #[test]
+    fn timeouts_and_retries_are_those_of_javas_library() {
+        let options = Options::parse(["--broker-list", "a:1", "--topic", "t"].map(str::to_owned));
+        let producer = options.unwrap().check().unwrap().producer;
+        assert_eq!((producer.request_timeout.as_secs(), producer.retries), (30, u32::MAX));
+    }
 
     #[test]
     fn serializers_that_would_change_the_bytes_are_refused() {

@@ -13,7 +13,9 @@ use proto::records::Compression;
 use proto_client::kafka_client::cluster::{Backoff, parse_addresses};
 use proto_client::kafka_client::partitioner::Partitioner;
 pub(crate) use proto_client::kafka_client::producer::Sent;
-use proto_client::kafka_client::producer::{Producer, ProducerOptions, ProducerRecord};
+use proto_client::kafka_client::producer::{
+    DEFAULT_MAX_REQUEST_BYTES, Producer, ProducerOptions, ProducerRecord,
+};
 use proto_client::kafka_client::reports::REPORT_AFTER;
 use proto_client::kafka_client::transactions::TransactionOptions;
 use proto_client::kafka_client::{Cluster, Options as ClientOptions, Security};
@@ -81,7 +83,7 @@ pub(crate) fn producer_options(set: &mut Settings) -> Result<ProducerOptions, Fa
         max_block: time("max.block.ms", base.max_block)?,
         delivery_timeout,
         batch_size: set.parse_value("batch.size")?.unwrap_or(base.batch_size),
-        max_request_size: set.parse_value("max.request.size")?,
+        max_request_size: set.parse_value("max.request.size")?.or(Some(DEFAULT_MAX_REQUEST_BYTES)),
         max_in_flight: max_in_flight.map_or(base.max_in_flight, NonZeroUsize::get),
         buffer_memory: set.parse_value("buffer.memory")?.unwrap_or(base.buffer_memory),
         retries: set.parse_value("retries")?.unwrap_or(base.retries),

@@ -16,7 +16,7 @@ use proto::records::V2_OVERHEAD;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-pub use self::options::ProducerOptions;
+pub use self::options::{DEFAULT_MAX_REQUEST_BYTES, ProducerOptions};
 use self::queue::{Queue, Settled};
 pub use self::record::ProducerRecord;
 use self::sender::{Event, Link};

@@ -7,6 +7,9 @@ use proto::records::Compression;
 use crate::kafka_client::cluster::Backoff;
 use crate::kafka_client::partitioner::Partitioner;
 
+/// Java's default of `max.request.size`.
+pub const DEFAULT_MAX_REQUEST_BYTES: usize = 1 << 20;
+
 /// The knobs of a producer, named as Java's `ProducerConfig`.
 #[derive(Debug, Clone)]
 pub struct ProducerOptions {

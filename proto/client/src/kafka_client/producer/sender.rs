@@ -13,13 +13,10 @@ use tokio::time::{Instant, sleep};
 use super::outcome::{Outcome, partition_outcomes};
 use super::queue::Settled;
 use super::window::{Slot, Window};
-use super::{DeliveryError, Producer, ProducerRecord, TICK};
+use super::{DEFAULT_MAX_REQUEST_BYTES, DeliveryError, Producer, ProducerRecord, TICK};
 use crate::kafka_client::reports::REPORT_AFTER;
 use crate::kafka_client::transactions::TransactionError;
 use crate::kafka_client::{CallError, Cluster, Connection, Target};
-
-/// Java's default of `max.request.size`.
-const DEFAULT_MAX_REQUEST_BYTES: usize = 1 << 20;
 
 pub(super) enum Event {
     Connected(i32, Result<Connection, CallError>),

@@ -2,25 +2,28 @@
 //!
 //! Lines are sent as they come: those that arrive while a request is under way make the next
 //! batch, so a line never waits for a timer.
-#![allow(clippy::disallowed_methods, reason = "a thread reads standard input")]
 
+mod input;
 pub(super) mod options;
 mod reader;
 
 use std::cell::Cell;
 use std::collections::HashMap;
-use std::io::{BufRead, BufReader, IsTerminal, Write};
+use std::pin::pin;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use proto::kafka::ErrorCode;
-use proto_client::kafka_client::producer::{DeliveryError, ProducerRecord, Undelivered};
+use proto_client::kafka_client::producer::{DeliveryError, Producer, ProducerRecord, Undelivered};
+use proto_client::kafka_client::reports::REPORT_AFTER;
 use proto_runtime::process::clock::now_ms;
-use proto_runtime::process::console::Piped;
-use tokio::sync::mpsc;
+use proto_runtime::process::signals::Interrupt;
+use tokio::time::timeout;
 
+use self::input::{Lines, read_stdin};
 use self::options::{Options, RunOptions};
 use self::reader::LineReader;
 use crate::errors::Failure;
+use crate::shared::closing::{CLOSE_TIME, END_TIME};
 use crate::shared::options::{Tool, on_standard_error, parse};
 use crate::shared::producing::{Sent, connect, flush, receive, send};
 use crate::shared::settings::Settings;
@@ -36,50 +39,96 @@ pub async fn run(args: Vec<String>) -> i32 {
         Ok(options) => options,
         Err(code) => return code,
     };
-    match produce(&options).await {
-        Ok(lost) => i32::from(lost > 0),
-        Err(failure) => {
-            eprintln!("{failure}");
-            1
-        }
-    }
+    produce(&options).await.unwrap_or_else(|failure| on_standard_error(&failure.0))
 }
 
-/// Produces the records, and returns the number of lost ones.
-async fn produce(options: &Options) -> Result<usize, Failure> {
+/// Returns the exit code.
+async fn produce(options: &Options) -> Result<i32, Failure> {
     let RunOptions { servers, client_id, topic, producer, security } = options.check()?;
-    let mut reader = LineReader::new(&reader_properties(options)?)?;
-    let mut producer = connect(&servers, &client_id, &topic, producer, security).await?;
-    let mut lines = stdin_lines();
-    let lost = Cell::new(0);
-    let mut tell = |sent| {
-        if let Sent::Lost(undelivered) = sent {
-            lost.set(lost.get() + report_lost(&topic, &undelivered));
+    let reader = LineReader::new(&reader_properties(options)?)?;
+    let producer = connect(&servers, &client_id, &topic, producer, security).await?;
+    let mut interrupt = Interrupt::listen(END_TIME)?;
+    let (lines, stop_input) = read_stdin()?;
+
+    let delivery = Delivery { topic, is_sync: options.sync, ..Delivery::default() };
+    let mut work = pin!(delivery.send_lines(producer, lines, reader));
+    let signal = match interrupt.run_until_signal(&mut work).await {
+        Ok(ended) => return ended.map(|()| i32::from(delivery.has_lost_lines.get())),
+        Err(signal) => signal,
+    };
+
+    // An address at which no broker has ever answered is not worth a long wait.
+    drop(stop_input);
+    let limit = interrupt.left_of(CLOSE_TIME);
+    let rest = async {
+        match timeout(REPORT_AFTER, &mut work).await {
+            Ok(ended) => Some(ended),
+            Err(_) if delivery.has_found_topic.get() => Some(work.await),
+            Err(_) => None,
         }
     };
-    let mut unreadable = None;
+    match interrupt.finish("the brokers to store the last lines", timeout(limit, rest)).await {
+        Ok(Some(Ok(()))) => {}
+        Ok(Some(Err(failure))) => eprintln!("{failure}"),
+        Ok(None) | Err(_) => {
+            tracing::error!("No broker has confirmed the last lines, so they may not be stored.");
+        }
+    }
+    Ok(signal)
+}
 
-    'read: while let Some(chunks) = receive(&mut producer, &mut lines, &mut tell).await {
-        for line in chunks.into_iter().flatten() {
-            match line.and_then(|line| reader.read(&line, now_ms())) {
-                Ok(record) => send(&mut producer, record, &mut tell).await,
-                Err(failure) => {
-                    unreadable = Some(failure);
-                    break 'read;
-                }
+/// The way of the lines to their topic.
+#[derive(Default)]
+struct Delivery {
+    topic: String,
+    is_sync: bool,
+    has_found_topic: Cell<bool>,
+    has_lost_lines: Cell<bool>,
+}
+
+impl Delivery {
+    /// Returns when each line has its result. An error is about a line that cannot be read.
+    async fn send_lines(
+        &self,
+        mut producer: Producer,
+        mut lines: Lines,
+        mut reader: LineReader,
+    ) -> Result<(), Failure> {
+        let mut tell = |sent| {
+            if let Sent::Lost(undelivered) = sent {
+                self.has_lost_lines.set(true);
+                report_lost(&self.topic, &undelivered);
             }
+        };
+        let mut unreadable = None;
 
-            if options.sync {
-                flush(&mut producer, &mut tell).await;
-                if lost.get() > 0 {
-                    break 'read;
+        'read: while let Some(chunks) = receive(&mut producer, &mut lines, &mut tell).await {
+            for line in chunks.into_iter().flatten() {
+                match line.and_then(|line| reader.read(&line, now_ms())) {
+                    Ok(record) => send(&mut producer, record, &mut tell).await,
+                    Err(failure) => {
+                        unreadable = Some(failure);
+                        break 'read;
+                    }
+                }
+
+                // The producer takes a record only when it knows the partitions.
+                if !producer.is_idle() {
+                    self.has_found_topic.set(true);
+                }
+
+                if self.is_sync {
+                    flush(&mut producer, &mut tell).await;
+                    if self.has_lost_lines.get() {
+                        break 'read;
+                    }
                 }
             }
         }
-    }
 
-    flush(&mut producer, &mut tell).await;
-    unreadable.map_or(Ok(lost.get()), Err)
+        flush(&mut producer, &mut tell).await;
+        unreadable.map_or(Ok(()), Err)
+    }
 }
 
 fn reader_properties(options: &Options) -> Result<HashMap<String, String>, Failure> {
@@ -129,7 +178,7 @@ fn advice_for(reason: &DeliveryError) -> &'static str {
     }
 }
 
-fn report_lost(topic: &str, lost: &Undelivered) -> usize {
+fn report_lost(topic: &str, lost: &Undelivered) {
     let size = |field: &Option<Bytes>| {
         let text = |b: &Bytes| format!("{} bytes", b.len());
         field.as_ref().map_or("null".to_owned(), text)
@@ -142,89 +191,5 @@ fn report_lost(topic: &str, lost: &Undelivered) -> usize {
             lost.reason,
             advice_for(&lost.reason)
         );
-    }
-    lost.records.len()
-}
-
-/// Lines of standard input, as many at a time as have arrived. An error of the input comes last.
-fn stdin_lines() -> mpsc::Receiver<Vec<Result<Bytes, Failure>>> {
-    let (sender, receiver) = mpsc::channel(16);
-    std::thread::spawn(move || {
-        let prompt = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-        let input = BufReader::new(Piped::new(std::io::stdin().lock()));
-        let give = |lines| sender.blocking_send(lines).is_ok();
-
-        let read = read_lines(input, prompt, |lines| give(lines.into_iter().map(Ok).collect()));
-        if let Err(error) = read {
-            let message = format!("The rest of the input cannot be read, and is not sent: {error}");
-            give(vec![Err(Failure::new(message))]);
-        }
-    });
-    receiver
-}
-
-fn read_lines(
-    mut input: impl BufRead,
-    prompt: bool,
-    mut give: impl FnMut(Vec<Bytes>) -> bool,
-) -> std::io::Result<()> {
-    let mut pending = BytesMut::new();
-    let show = |count: usize| -> std::io::Result<()> {
-        if prompt {
-            let mut out = std::io::stdout().lock();
-            out.write_all(">".repeat(count).as_bytes())?;
-            out.flush()?;
-        }
-        Ok(())
-    };
-
-    show(1)?;
-    // A carriage return ends a line, and so does the line feed that may follow it.
-    let mut after_return = false;
-    loop {
-        let chunk = input.fill_buf()?;
-        let taken = chunk.len();
-        let mut lines = Vec::new();
-        let mut rest = chunk;
-        while let Some(at) = rest.iter().position(|b| matches!(b, b'\n' | b'\r')) {
-            let second_half = at == 0 && rest[at] == b'\n' && after_return;
-            after_return = rest[at] == b'\r';
-            if !second_half {
-                pending.extend_from_slice(&rest[..at]);
-                lines.push(pending.split().freeze());
-            }
-            rest = &rest[at + 1..];
-        }
-
-        pending.extend_from_slice(rest);
-        after_return &= rest.is_empty();
-        input.consume(taken);
-        let at_end = taken == 0;
-        if at_end && !pending.is_empty() {
-            lines.push(pending.split().freeze());
-        }
-
-        let count = lines.len();
-        if count > 0 && !give(lines) || at_end {
-            return Ok(());
-        }
-        show(count)?;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lines_end_as_in_java() {
-        let mut all = Vec::new();
-        let input = std::io::BufReader::with_capacity(2, &b"a\r\nb\n\nc\rd"[..]);
-        read_lines(input, false, |lines| {
-            all.extend(lines);
-            true
-        })
-        .unwrap();
-        assert_eq!(all, ["a", "b", "", "c", "d"].map(Bytes::from));
     }
 }

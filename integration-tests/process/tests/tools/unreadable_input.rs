@@ -13,9 +13,11 @@ use harness::zk::ZkConfig;
 /// Runs the command on an input that fails after `text`, and expects a message and the status 1.
 #[track_caller]
 fn assert_fails_after(mut command: Command, text: &str) {
-    let (mut writer, reader) = UnixStream::pair().unwrap();
+    let (mut writer, mut reader) = UnixStream::pair().unwrap();
     writer.write_all(text.as_bytes()).unwrap();
-    reader.set_nonblocking(true).unwrap();
+    // A socket that is closed with unread data resets its peer.
+    reader.write_all(b"unread").unwrap();
+    drop(writer);
 
     let output = command.stdin(OwnedFd::from(reader)).output().unwrap();
     let log = String::from_utf8_lossy(&output.stderr);

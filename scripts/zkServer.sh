@@ -53,10 +53,13 @@ case $command in
     program=$(zoo_binary zk-server) || exit 1
     exec "$program" --version
     ;;
-  *)
-    # As Apache's script: no failure.
+  '' | help | -h | --help)
     usage
     exit 0
+    ;;
+  *)
+    usage
+    exit 1
     ;;
 esac
 

@@ -111,7 +111,11 @@ fn a_log_is_chopped_after_a_zxid() {
     );
     let dump = stdout(TXNLOG, &[&format!("{log}.chopped32")]);
     assert!(dump.ends_with("EOF reached after 4 txns.\n"), "{dump}");
-    let text = stdout(TXNLOG, &["--chop", "--zxid=1", log]);
+
+    assert_eq!(run(TXNLOG, &["--chop", log]).status.code(), Some(1));
+    let failed = run(TXNLOG, &["--chop", "--zxid=1", log]);
+    assert_eq!(failed.status.code(), Some(1), "{failed:?}");
+    let text = String::from_utf8(failed.stdout).unwrap();
     assert!(
         text.ends_with("This log does not contain zxid 1\nGot exception: Failed to chop log.1d\n")
     );

@@ -5,13 +5,9 @@
     reason = "programs of their own: they read files that their user names"
 )]
 
-/// Prints to standard output. The reader may be gone.
+/// Prints to standard output. The reader may be gone, and `exit_status` knows of any other error.
 macro_rules! out {
-    ($($arg:tt)*) => {{
-        use std::io::Write as _;
-        let mut out = std::io::stdout().lock();
-        let _ = writeln!(out, $($arg)*);
-    }};
+    ($($arg:tt)*) => { proto_runtime::println!($($arg)*) };
 }
 
 /// Prints to standard error.

@@ -262,7 +262,9 @@ fn difference(line: &str, version: &str, theirs: &Left, ours: &Left) -> Option<S
     let kept = |left: &Left| -> Vec<String> {
         left.files.iter().filter(|name| *name != "apart/initialize").cloned().collect()
     };
-    let same = same_output && theirs.code == ours.code && kept(theirs) == kept(ours);
+    // An intended difference: Apache's script ends with 0 after an unknown command.
+    let code = if line == "zkServer.sh nonsense" { Some(1) } else { theirs.code };
+    let same = same_output && code == ours.code && kept(theirs) == kept(ours);
     (!same).then(|| format!("{line}: Apache's {theirs:#?}, ours {ours:#?}"))
 }
 

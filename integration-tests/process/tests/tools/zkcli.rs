@@ -130,6 +130,12 @@ fn compare(ours: &Printed, javas: &Printed, what: &str) {
     assert_eq!(ours.code, javas.code, "{what}: exit code");
 }
 
+/// One difference is intended. The script has commands that fail, but Java's status is that of the last command alone.
+fn compare_script(ours: Printed, javas: &Printed) {
+    assert_eq!((ours.code, javas.code), (Some(1), Some(0)));
+    compare(&Printed { code: javas.code, ..ours }, javas, "our zkCli");
+}
+
 fn script(version: &str) -> String {
     let file = repo_root().join("integration-tests/scenarios/zkcli-100.txt");
     let text = std::fs::read_to_string(file).unwrap();
@@ -157,7 +163,7 @@ fn same_script(version: &str) {
     let java = java_or_skip!();
     let script = script(version);
     let javas = by_java(java, Some(version), &script);
-    compare(&by_ours(Some((java, version)), &script), &javas, "our zkCli");
+    compare_script(by_ours(Some((java, version)), &script), &javas);
 }
 
 #[test]
@@ -179,7 +185,7 @@ fn script_prints_the_same_on_our_server() {
     assert!(script.lines().count() >= 100);
     let javas =
         recorded("script-zkcli-3.10.0", &script, |java| by_java(java, Some("3.10.0"), &script));
-    compare(&by_ours(None, &script), &javas, "our zkCli");
+    compare_script(by_ours(None, &script), &javas);
     let crossed = by_java(java_or_skip!(), None, &script);
     compare(&crossed, &javas, "Java's zkCli on our server");
 }

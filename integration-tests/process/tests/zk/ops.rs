@@ -564,8 +564,8 @@ fn zkserver_sh_starts_reports_and_stops() {
     assert_eq!(code, Some(0));
     assert!(output.starts_with("Stopping zookeeper ... no zookeeper to stop"), "{output}");
     assert!(TcpStream::connect(config.addr()).is_err());
-    // Apache's prints its usage, and that is no failure.
-    assert_eq!(script.run(&["dance"]).0, Some(0));
+    // Apache's script ends with 0 after its usage, although it has done nothing.
+    assert_eq!(script.run(&["dance"]).0, Some(1));
 }
 
 #[test]

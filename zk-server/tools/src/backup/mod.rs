@@ -63,7 +63,7 @@ pub fn run(args: &[String]) -> ExitCode {
     };
 
     match execute(action, &options) {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(()) => ExitCode::from(proto_runtime::process::console::exit_status(0)),
         Err(error) => {
             err!("{error}");
             ExitCode::from(error.exit_code())

@@ -12,38 +12,55 @@ use super::{text, tree};
 
 type Done = Result<(), Failure>;
 
+/// An ACL as far as it can be read.
+pub(super) struct TypedAcl {
+    pub(super) entries: Vec<OwnedAcl>,
+    is_complete: bool,
+}
+
+impl TypedAcl {
+    /// As in Java, a command uses the readable parts. It has then not done all that was asked for.
+    pub(super) fn check_complete(&self) -> Done {
+        if self.is_complete { Ok(()) } else { Err(Failure::reported()) }
+    }
+
+    fn parse_perms(&mut self, text: &str) -> i32 {
+        let mut bits = 0;
+        for letter in text.chars() {
+            bits |= match letter {
+                'r' => perms::READ,
+                'w' => perms::WRITE,
+                'c' => perms::CREATE,
+                'd' => perms::DELETE,
+                'a' => perms::ADMIN,
+                other => {
+                    err!("Unknown perm type: {other}");
+                    self.is_complete = false;
+                    0
+                }
+            };
+        }
+        bits
+    }
+}
+
 /// `scheme:id:perms,...`; parts that are not of this form are named and left out.
-pub(super) fn parse_acl(text: &str) -> Vec<OwnedAcl> {
-    let mut acl = Vec::new();
+pub(super) fn parse_acl(text: &str) -> TypedAcl {
+    let mut acl = TypedAcl { entries: Vec::new(), is_complete: true };
     for part in text.split(',') {
         let parsed = part.split_once(':').and_then(|(scheme, rest)| {
             let (id, perms) = rest.rsplit_once(':')?;
             Some((scheme, id, perms))
         });
-        match parsed {
-            Some((scheme, id, perms)) => acl.push(OwnedAcl::new(parse_perms(perms), scheme, id)),
-            None => err!("{part} does not have the form scheme:id:perm"),
+        if let Some((scheme, id, perms)) = parsed {
+            let perms = acl.parse_perms(perms);
+            acl.entries.push(OwnedAcl::new(perms, scheme, id));
+        } else {
+            err!("{part} does not have the form scheme:id:perm");
+            acl.is_complete &= part.is_empty();
         }
     }
     acl
-}
-
-fn parse_perms(text: &str) -> i32 {
-    let mut bits = 0;
-    for letter in text.chars() {
-        bits |= match letter {
-            'r' => perms::READ,
-            'w' => perms::WRITE,
-            'c' => perms::CREATE,
-            'd' => perms::DELETE,
-            'a' => perms::ADMIN,
-            other => {
-                err!("Unknown perm type: {other}");
-                0
-            }
-        };
-    }
-    bits
 }
 
 pub(super) async fn get_acl(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
@@ -63,19 +80,22 @@ pub(super) async fn set_acl(zk: &ZkClient, command: &Command, parsed: &Parsed) -
     let acl = parse_acl(&args[1]);
     let version = parsed.version(args.get(2))?;
     if parsed.has("R") {
+        let mut result = acl.check_complete();
         let set = async |path: &str| {
-            if let Err(error) = zk.set_acl(path, &acl, version).await {
+            if let Err(error) = zk.set_acl(path, &acl.entries, version).await {
                 out!("{error}");
+                result = Err(Failure::reported());
             }
         };
-        return Ok(tree::visit(zk, &args[0], false, set).await?);
+        tree::visit(zk, &args[0], false, set).await?;
+        return result;
     }
 
-    let stat = zk.set_acl(&args[0], &acl, version).await?;
+    let stat = zk.set_acl(&args[0], &acl.entries, version).await?;
     if parsed.has("s") {
         out!("{}", text::format_stat(&stat));
     }
-    Ok(())
+    acl.check_complete()
 }
 
 pub(super) async fn add_auth(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
@@ -99,7 +119,7 @@ mod tests {
 
     #[test]
     fn acls_are_parsed_as_java_does() {
-        let acl = parse_acl("world:anyone:r,digest:u:hash=:cdrwa,ip:fe80::1:rw,nonsense");
+        let acl = parse_acl("world:anyone:r,digest:u:hash=:cdrwa,ip:fe80::1:rw,nonsense").entries;
         let parts: Vec<_> = acl.iter().map(|a| (&*a.scheme, &*a.id, a.perms)).collect();
         assert_eq!(
             parts,

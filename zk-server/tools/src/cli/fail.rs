@@ -3,7 +3,7 @@
 use proto::zk::ErrorCode;
 use proto_client::zk_client::Error;
 
-/// Message of a failed command, with the exit code if it was the last one.
+/// Message of a failed command, with the exit code if no later one fails.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Failure {
     pub(crate) message: String,
@@ -14,6 +14,11 @@ pub(crate) struct Failure {
 impl Failure {
     pub(crate) fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), code: 1, is_connection_loss: false }
+    }
+
+    /// Returns the failure of a command that has printed its own messages.
+    pub(super) fn reported() -> Self {
+        Self::new("")
     }
 
     pub(super) fn with_code(self, code: i32) -> Self {

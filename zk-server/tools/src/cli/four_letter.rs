@@ -5,15 +5,15 @@ use std::process::ExitCode;
 
 use proto::java::text::is_word;
 use proto_client::four_letter::{self, Limits};
+use proto_runtime::process::console::exit_status;
 
 use super::arguments::Settings;
 
 /// Runs the program with the arguments `HOST PORT WORD [SECURE]`.
 pub fn send_word(arguments: &[String]) -> ExitCode {
     let ([host, port, word] | [host, port, word, _]) = arguments else {
-        // Java's program ends without an error too.
         out!("Usage: FourLetterWordMain <host> <port> <cmd> <secure(optional)>");
-        return ExitCode::SUCCESS;
+        return ExitCode::from(u8::from(!arguments.is_empty()));
     };
     let is_secure = arguments.get(3).is_some_and(|secure| is_word(secure, "true"));
 
@@ -23,7 +23,7 @@ pub fn send_word(arguments: &[String]) -> ExitCode {
                 out!("{line}");
             }
             out!();
-            ExitCode::SUCCESS
+            ExitCode::from(exit_status(0))
         }
         Err(error) => {
             err!("{host}:{port}: {error}");

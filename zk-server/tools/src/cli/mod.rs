@@ -1,5 +1,6 @@
-//! `zkCli.sh`: ZooKeeper's command line (Java: `ZooKeeperMain` and the package `cli`). Output,
-//! messages and exit codes are those of Java's 3.9, so that scripts written for it go on working.
+//! `zkCli.sh`: ZooKeeper's command line (Java: `ZooKeeperMain` and the package `cli`). Output
+//! and messages are those of Java's 3.9, so that scripts written for it go on working. Unlike Java's,
+//! it ends with 0 only if each command of its arguments or of its piped input has done all its work.
 //!
 //! | file | what it is |
 //! | --- | --- |

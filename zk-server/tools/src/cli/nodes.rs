@@ -8,7 +8,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use proto::java::config_lint::Unit;
 use proto::zk::ErrorCode;
-use proto_client::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
+use proto_client::zk_client::{CreateMode, Error, ZkClient};
 
 use super::access::parse_acl;
 use super::fail::Failure;
@@ -62,12 +62,12 @@ pub(super) async fn create(zk: &ZkClient, command: &Command, parsed: &Parsed) ->
     let args = command.arguments(parsed, 1)?;
     let (mode, ttl) = create_mode(parsed)?;
     let data = args.get(1).map(String::as_bytes);
-    let acl = args.get(2).map_or_else(|| vec![OwnedAcl::OPEN], |acl| parse_acl(acl));
+    let acl = parse_acl(args.get(2).map_or("world:anyone:cdrwa", String::as_str));
     let ttl = Duration::from_millis(ttl.unsigned_abs());
-    match zk.create_with_ttl(&args[0], data, &acl, mode, ttl).await {
+    match zk.create_with_ttl(&args[0], data, &acl.entries, mode, ttl).await {
         Ok(path) => {
             err!("Created {path}");
-            Ok(())
+            acl.check_complete()
         }
         Err(error) => {
             match error.code() {
@@ -82,14 +82,16 @@ pub(super) async fn create(zk: &ZkClient, command: &Command, parsed: &Parsed) ->
     }
 }
 
+fn refuse_further_paths(command: &Command) -> Failure {
+    let (name, usage) = (command.name, command.usage_text());
+    Failure::new(format!("{name} takes one path, and nothing was deleted: {usage}"))
+}
+
 pub(super) async fn delete(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
     let args = command.arguments(parsed, 1)?;
     let is_version = |word: &String| word.parse::<i32>().is_ok();
     if args.len() > 2 || !args[1..].iter().all(is_version) {
-        return Err(Failure::new(format!(
-            "delete takes one path, and nothing was deleted: {}",
-            command.usage_text()
-        )));
+        return Err(refuse_further_paths(command));
     }
 
     if args.len() > 1 {
@@ -105,11 +107,15 @@ pub(super) async fn delete_all(zk: &ZkClient, command: &Command, parsed: &Parsed
     if command.name == "rmr" {
         err!("The command 'rmr' has been deprecated. Please use 'deleteall' instead.");
     }
+    if args.len() > 1 {
+        return Err(refuse_further_paths(command));
+    }
+
     let Ok(batch) = parsed.value("b").map_or(Ok(1000), str::parse::<i32>) else {
         return Err(Failure::new("-b argument must be an int value"));
     };
     if !tree::delete(zk, &args[0], usize::try_from(batch).unwrap_or(0)).await? {
-        err!("Failed to delete some node(s) in the subtree!");
+        return Err(Failure::new("Failed to delete some node(s) in the subtree!"));
     }
     Ok(())
 }
@@ -210,7 +216,10 @@ pub(super) async fn sync(zk: &ZkClient, command: &Command, parsed: &Parsed) -> D
     let limit = Duration::from_secs(30);
     match tokio::time::timeout(limit, zk.sync(&args[0])).await {
         Ok(Ok(())) => out!("Sync is OK"),
-        Ok(Err(Error::Keeper { code, .. })) => out!("Sync has failed. rc={}", code.code()),
+        Ok(Err(Error::Keeper { code, .. })) => {
+            out!("Sync has failed. rc={}", code.code());
+            return Err(Failure::reported());
+        }
         Ok(Err(error)) => return Err(error.into()),
         Err(_) => return Err(Failure::new("sync got no answer within 30 seconds")),
     }

@@ -101,7 +101,7 @@ pub(super) async fn delete(zk: &ZkClient, command: &Command, parsed: &Parsed) ->
     let limits = format!("{ROOT}{path}/{LIMITS_NODE}");
     if zk.exists(&limits, false).await?.is_none() {
         out!("Quota does not exist for {path}");
-        return Ok(());
+        return Err(Failure::reported());
     }
 
     let mut quota = read(zk, &limits).await?;
@@ -134,11 +134,10 @@ pub(super) async fn set(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Do
     let args = command.arguments(parsed, 1)?;
     let path = &args[0];
     if path.starts_with(ROOT) {
-        err!("cannot set a quota under the path: {ROOT}");
-        return Ok(());
+        return Err(Failure::new(format!("cannot set a quota under the path: {ROOT}")));
     }
     let Some((key, limit)) = requested_limit(parsed) else {
-        return Ok(());
+        return Err(Failure::reported());
     };
     if zk.exists(path, false).await?.is_none() {
         return Err(Failure::new(format!("{path} does not exist.")));

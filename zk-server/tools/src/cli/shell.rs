@@ -2,12 +2,14 @@
 //! itself: history, redo, printwatches, connect, close, quit (Java: `ZooKeeperMain`).
 
 use std::future::Future;
+use std::io::IsTerminal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use proto::java::config_lint::Stray;
 use proto_client::zk_client::{ClientConfig, JaasLoginError, States, ZkClient, ZkEvent, ZkEvents};
+use proto_runtime::process::console::exit_status;
 use proto_security::kerberos::KerberosError;
 use tokio::runtime::Runtime;
 use zk_service::net::environment::{full_version, own_version};
@@ -60,6 +62,8 @@ struct Shell {
     events: SharedEvents,
     watcher: Watcher,
     history: Vec<String>,
+    /// whether a person types the commands, and so has seen each earlier failure
+    is_interactive: bool,
     exit_code: i32,
 }
 
@@ -97,7 +101,7 @@ pub fn run(args: &[String]) -> ! {
             failure.code
         }
     };
-    std::process::exit(code)
+    std::process::exit(exit_status(u8::try_from(code).unwrap_or(1)).into())
 }
 
 /// Collects the settings of a connection: servers, timeout, TLS and login. `without_ticket` decides whether the
@@ -168,6 +172,7 @@ fn start(arguments: &Arguments) -> Result<(Shell, Option<Input>), Failure> {
         events,
         watcher,
         history: Vec::new(),
+        is_interactive: std::io::stdin().is_terminal(),
         exit_code: 0,
     };
     shell.wait_for_connection()?;
@@ -308,11 +313,20 @@ impl Shell {
         match checked.and_then(|()| self.dispatch_command(words)) {
             Ok(Flow::Exit) => Flow::Exit,
             Ok(Flow::Continue) => {
-                self.exit_code = 0;
+                if self.is_interactive {
+                    self.exit_code = 0;
+                }
                 Flow::Continue
             }
             Err(failure) => {
-                self.exit_code = failure.code;
+                // A line of blanks asks for nothing.
+                if self.history.last().is_none_or(|line| !line.trim().is_empty()) {
+                    self.exit_code = failure.code;
+                }
+                if failure.message.is_empty() {
+                    return Flow::Continue;
+                }
+
                 err!(
                     "{}{}{}",
                     failure.message,
@@ -369,7 +383,9 @@ impl Shell {
         let is_at_prompt = !self.history.is_empty();
         if is_at_prompt && !self.zk.state().is_alive() {
             out!("Not connected");
-            return Ok(Flow::Continue);
+            let needs_session =
+                !matches!(command.name, "close" | "history" | "printwatches" | "version");
+            return if needs_session { Err(Failure::reported()) } else { Ok(Flow::Continue) };
         }
 
         let parsed = match command.options {

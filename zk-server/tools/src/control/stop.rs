@@ -68,7 +68,7 @@ fn end_process(instance: &Instance<'_>, server: &RunningServer) -> Result<(), St
     Ok(())
 }
 
-/// Handles a stop for which the pid file names no server. As with Apache's script, that alone is not a failure.
+/// Handles a stop for which the pid file names no server. That is a failure only if a server goes on running.
 fn stop_unrecorded(instance: &Instance<'_>, has_ended_start: bool) -> ExitCode {
     if instance.unit().is_some_and(|unit| unit.stop()) {
         out!("STOPPED");
@@ -104,11 +104,11 @@ fn stop_unrecorded(instance: &Instance<'_>, has_ended_start: bool) -> ExitCode {
     }
 
     match other {
-        None => {}
+        None => return ExitCode::SUCCESS,
         Some(FIRST_PID) => err!("the server is the command of this container, and ends with it"),
         Some(pid) => {
             err!("process {pid} serves it, started otherwise: end it there, or with kill {pid}")
         }
     }
-    ExitCode::SUCCESS
+    ExitCode::FAILURE
 }

@@ -64,6 +64,9 @@ pub fn main() -> ExitCode {
 
     let result = match first_value(&parsed, "zxid") {
         Some(zxid) if parsed.get_flag("chop") => run_chop(file, zxid),
+        None if parsed.get_flag("chop") => {
+            Err(ToolError::Exit(1, "--chop needs --zxid".to_owned()))
+        }
         _ if parsed.get_flag("cut") => run_cut(file),
         _ => run_dump(file, &parsed),
     };
@@ -144,17 +147,17 @@ fn run_chop(file: &str, zxid: &str) -> Result<(), ToolError> {
         eprintln!("The former {target} is kept as {kept}");
     }
 
-    let mut to = BufWriter::new(File::create(target)?);
+    let mut to = BufWriter::new(File::create(&target)?);
     let result = chop(from, &mut to, zxid, &mut out, &mut io::stderr().lock());
     to.flush()?;
 
-    // As in Java a failure is printed to standard output, and the exit code is 0 all the same.
+    // As in Java, a failure is printed to standard output.
     match result {
-        Ok(true) => {}
+        Ok(true) => return Ok(()),
         Ok(false) => writeln!(out, "Got exception: Failed to chop {}", name(file))?,
         Err(e) => writeln!(out, "Got exception: {e}")?,
     }
-    Ok(())
+    Err(ToolError::Exit(1, format!("{target} is no result of a successful chop: do not use it.")))
 }
 
 fn run_cut(file: &str) -> Result<(), ToolError> {

@@ -23,7 +23,7 @@ use super::fetcher::{Fetcher, Identity, Order, Peers, Report, RunBy};
 
 /// A partition that is to be fetched.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Following {
+pub struct Following {
     pub leader: BrokerId,
     pub leader_epoch: LeaderEpoch,
     /// zero where the controller gives none

@@ -4,14 +4,14 @@ use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
 use broker_storage::mutants::{self, Mutant};
 use broker_storage::partition::Assignment;
-use broker_storage::shard::Inventory;
 
 use super::fence::AssignedRole;
+use super::host::{InventoryChange, ReplicaHost};
 use super::replica_manager::ReplicaManager;
 
 /// Answer to an assignment of a partition whose log is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MissingLogAction {
+pub(super) enum MissingLogAction {
     /// Another broker leads, so an empty log can catch up with it.
     Create,
     /// There is no leader, and the disk may return before there is one. The assignment is accepted and has no effect: Apache's
@@ -22,7 +22,7 @@ pub enum MissingLogAction {
 }
 
 /// Decides on an assignment for broker `id`. Pure.
-pub fn action_for(id: BrokerId, state: &Assignment) -> MissingLogAction {
+fn action_for(id: BrokerId, state: &Assignment) -> MissingLogAction {
     if mutants::is_active(Mutant::MissingLogLeads) {
         MissingLogAction::Create
     } else if state.leader == id || state.isr.contains(&id) {
@@ -34,38 +34,24 @@ pub fn action_for(id: BrokerId, state: &Assignment) -> MissingLogAction {
     }
 }
 
-impl ReplicaManager {
+impl<H: ReplicaHost> ReplicaManager<H> {
     /// Decides whether a log may be opened for this assignment.
     pub(super) fn action_before_opening(&self, assigned: &AssignedRole) -> MissingLogAction {
-        if self.inventory().is_some_and(|inventory| inventory.is_missing(&assigned.partition)) {
+        if self.host.is_log_missing(&assigned.partition) {
             action_for(self.id(), &assigned.state)
         } else {
             MissingLogAction::Create
         }
     }
 
-    /// Returns those of these partitions whose logs the start has not opened.
-    pub(super) async fn filter_unloaded<'a>(
-        &self,
-        partitions: impl Iterator<Item = &'a TopicPartition>,
-    ) -> Vec<TopicPartition> {
-        let logs = self.logs().await;
-        let is_loaded =
-            |partition| logs.as_ref().is_some_and(|logs| logs.loaded_topic_id(partition).is_some());
-        partitions.filter(|partition| !is_loaded(partition)).cloned().collect()
-    }
-
-    /// Applies [`Inventory::add`] or [`Inventory::remove`], on a thread that may wait for the disk.
+    /// Adds partitions to the inventory, or removes them.
     pub(super) async fn update_inventory(
         &self,
-        change: fn(&Inventory, &[TopicPartition]),
+        change: InventoryChange,
         partitions: Vec<TopicPartition>,
     ) {
-        if partitions.is_empty() {
-            return;
-        }
-        if let Some(inventory) = self.inventory().cloned() {
-            let _ = tokio::task::spawn_blocking(move || change(&inventory, &partitions)).await;
+        if !partitions.is_empty() {
+            self.host.update_inventory(change, partitions).await;
         }
     }
 }

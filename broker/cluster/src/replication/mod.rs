@@ -25,8 +25,8 @@
 //!
 //! The decisions are pure: `fence.rs` and `followers.rs` here, `partition/leader.rs` and `partition/follower.rs` in the storage
 //! crate. The simulator drives the same code through `sim.rs`. `replica_manager.rs` applies the controller's requests one at a
-//! time. A fetcher (`fetcher.rs`) is a task with its own connection to one leader. It compares the checksums, and hands the
-//! shards slices of the answer's frame. So a slow leader stalls no shard.
+//! time, and the simulator runs it with another host (`host.rs`). A fetcher (`fetcher.rs`) is a task with its own connection to one
+//! leader. It compares the checksums, and hands the shards slices of the answer's frame. So a slow leader stalls no shard.
 //!
 //! # Differences from Apache's broker
 //!
@@ -49,6 +49,7 @@
 //!   the role in ZooKeeper mode.
 
 mod apply;
+pub mod broker_host;
 pub mod fence;
 pub mod fetch_notes;
 mod fetch_session;
@@ -56,11 +57,12 @@ pub mod fetcher;
 pub mod fetchers;
 mod followers;
 mod fork_search;
+pub mod host;
 mod invariants;
 mod lag_diagnosis;
 mod log_dirs;
 pub mod missed_deletions;
-pub mod missing_logs;
+mod missing_logs;
 mod offset_queries;
 mod parking;
 pub mod recover_orders;

@@ -2,31 +2,34 @@
 //! to their leaders, data removed. All partitions of a request go through each step together. Mirrors the control
 //! side of kafka.server.ReplicaManager.
 //!
-//! The shards know the leaders. The [`Fence`] refuses stale requests.
+//! The shards know the leaders. The [`Fence`] refuses stale requests. A [`ReplicaHost`] carries out each step, so the simulator
+//! runs this order too.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
 use broker_common::names::TopicPartition;
-use broker_storage::log::{LogConfig, LogError, file};
+use broker_storage::log::{LogConfig, LogError};
 use broker_storage::mutants::{self, Mutant};
 use broker_storage::partition::Assignment;
-use broker_storage::shard::{Inventory, LogManager, Partition, Role, ShardGone, Shards};
+use broker_storage::shard::{Inventory, Partition, Role};
 use proto::kafka::messages::leader_and_isr::{
     LeaderAndIsrPartitionError, LeaderAndIsrRequest, LeaderAndIsrResponse, LeaderAndIsrTopicError,
 };
 use proto::kafka::messages::stop_replica::{
     StopReplicaPartitionError, StopReplicaRequest, StopReplicaResponse,
 };
-use proto::kafka::{ErrorCode, Str, Uuid};
+use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
+use proto::kafka::{ErrorCode, Str};
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::sync::Mutex;
-use tokio::sync::{Notify, RwLock, RwLockReadGuard};
 use tracing::{error, warn};
 
+use super::broker_host::BrokerHost;
 use super::fence::{AssignedRole, AssignmentAction, Fence, HostedReplica, Reassigned, StopOrder};
-use super::fetchers::{Fetchers, Following};
+use super::fetchers::Following;
+use super::host::{OpenOutcome, ReplicaHost};
 use super::missing_logs::MissingLogAction;
 use super::strays::KeptIds;
 
@@ -54,59 +57,31 @@ struct CheckedRoles {
     repeated: Vec<IndexedRole>,
 }
 
-enum OpenOutcome {
-    Opened,
-    /// The log is still being recovered, or its disk is full.
-    Deferred,
-}
-
 /// All replicas of this broker.
-pub struct ReplicaManager {
+pub struct ReplicaManager<H = BrokerHost> {
     id: BrokerId,
-    shards: Shards,
-    /// gone after [`Self::take_logs`]
-    logs: RwLock<Option<LogManager>>,
+    pub(super) host: H,
     fence: Mutex<Fence>,
     /// held by the request that changes roles: an old and a new controller may both be sending (Java:
     /// `replicaStateChangeLock`)
     changing: tokio::sync::Mutex<()>,
-    listeners: OnceLock<Vec<Box<dyn LeadershipListener>>>,
-    fetchers: OnceLock<Fetchers>,
-    inventory: OnceLock<Arc<Inventory>>,
     /// see [`TakenRole::is_withheld`]
     withheld: Mutex<BTreeSet<TopicPartition>>,
-    /// a full disk has refused the log of a partition, whose assignment is deferred
-    out_of_space: Notify,
 }
 
-impl ReplicaManager {
-    pub fn new(id: BrokerId, shards: Shards, logs: Option<LogManager>) -> Self {
+impl<H: ReplicaHost> ReplicaManager<H> {
+    pub fn with_host(id: BrokerId, host: H) -> Self {
         Self {
             id,
-            shards,
-            logs: RwLock::new(logs),
+            host,
             fence: Mutex::new(Fence::new(id)),
             changing: tokio::sync::Mutex::default(),
-            listeners: OnceLock::new(),
-            fetchers: OnceLock::new(),
-            inventory: OnceLock::new(),
             withheld: Mutex::default(),
-            out_of_space: Notify::new(),
         }
     }
 
-    /// Sets the fetchers for the partitions that other brokers lead. Called once, before requests are served.
-    pub fn fetch_with(&self, fetchers: Fetchers) {
-        let _ = self.fetchers.set(fetchers);
-    }
-
-    /// Records the logs in this inventory from now on. Called once, before requests are served.
-    pub fn set_inventory(&self, inventory: Arc<Inventory>) {
-        let _ = self.inventory.set(inventory);
-    }
-
-    pub fn inventory(&self) -> Option<&Arc<Inventory>> {
-        self.inventory.get()
+    pub fn host(&self) -> &H {
+        &self.host
     }
 
     pub(super) fn withheld(&self) -> proto_runtime::sync::MutexGuard<'_, BTreeSet<TopicPartition>> {
@@ -118,46 +93,8 @@ impl ReplicaManager {
         self.withheld().iter().cloned().collect()
     }
 
-    /// None where this broker fetches nothing: in tests of other parts.
-    pub fn fetchers(&self) -> Option<&Fetchers> {
-        self.fetchers.get()
-    }
-
-    /// Sets the listeners for changes of leadership. Called once, before requests are served.
-    pub fn set_listeners(&self, listeners: Vec<Box<dyn LeadershipListener>>) {
-        let _ = self.listeners.set(listeners);
-    }
-
-    pub fn shards(&self) -> &Shards {
-        &self.shards
-    }
-
-    /// The logs, to be closed; nothing is created or deleted from now on.
-    pub async fn take_logs(&self) -> Option<LogManager> {
-        self.logs.write().await.take()
-    }
-
-    /// Returns the first topic id that the local logs of these partitions have.
-    pub fn stored_topic_id<'a>(
-        &self,
-        topic: &str,
-        partitions: impl Iterator<Item = &'a i32>,
-    ) -> Option<Uuid> {
-        // Only the shutdown takes the write lock.
-        let logs = self.logs.try_read().ok()?;
-        let logs = logs.as_ref()?;
-        let mut stored = partitions
-            .filter_map(|partition| logs.stored_topic_id(&TopicPartition::new(topic, *partition)));
-        stored.find_map(|id| id.parse().ok())
-    }
-
     pub(super) fn id(&self) -> BrokerId {
         self.id
-    }
-
-    /// Locks the logs for reading. They are `None` after [`Self::take_logs`].
-    pub(super) async fn logs(&self) -> RwLockReadGuard<'_, Option<LogManager>> {
-        self.logs.read().await
     }
 
     /// Keeps the controller's requests from changing roles.
@@ -250,37 +187,8 @@ impl ReplicaManager {
         response
     }
 
-    /// Returns when a full disk has refused a log since the last call.
-    pub async fn wait_for_refused_log(&self) {
-        self.out_of_space.notified().await;
-    }
-
-    /// Retries the deferred assignments, except for those whose logs are still being recovered.
-    pub async fn assign_deferred(&self, config: &ConfigOf<'_>) {
-        let _changing = self.changing.lock().await;
-        let recovery = self.shards.recovery();
-        let due = self.lock().take_due(|partition| !recovery.is_pending(partition));
-        if due.is_empty() {
-            return;
-        }
-
-        let partitions: Vec<_> = due.iter().map(|one| one.partition.clone()).collect();
-        self.assign_roles(due, config, true).await;
-
-        // These logs have missed any change of configuration while they were deferred.
-        let configs = partitions.into_iter().map(|partition| {
-            let config = config(&partition.topic);
-            (partition, config)
-        });
-        let set = self.shards.run_on_each(configs.collect(), |hosted, config| {
-            hosted.log.set_config(config);
-            Ok(())
-        });
-        let _ = set.await;
-    }
-
     /// Checks the assignments, opens their logs, and applies their roles. Returns an error code for each.
-    async fn assign_roles(
+    pub(super) async fn assign_roles(
         &self,
         all: Vec<AssignedRole>,
         config: &ConfigOf<'_>,
@@ -290,8 +198,9 @@ impl ReplicaManager {
         let CheckedRoles { mut ready, to_open, repeated } = self.check_roles(all, &mut codes).await;
         self.answer_repeated(repeated, &mut codes).await;
 
-        let created = self.filter_unloaded(to_open.iter().map(|one| &one.assigned.partition)).await;
-        let opening = to_open.iter().map(|one| self.open(&one.assigned, config, is_retry));
+        let names = to_open.iter().map(|one| one.assigned.partition.clone()).collect();
+        let created = self.host.filter_unloaded(names).await;
+        let opening = to_open.iter().map(|one| H::open_log(self, &one.assigned, config, is_retry));
         let opened = join_bounded(opening.collect()).await;
         self.update_inventory(Inventory::add, created).await;
 
@@ -325,7 +234,8 @@ impl ReplicaManager {
                 }
                 // the topic may have been created again while this broker was cut off
                 Err(code @ ErrorCode::INCONSISTENT_TOPIC_ID) => {
-                    let mark = self.shards.run_on(assigned.partition.clone(), |hosted| {
+                    let item = (assigned.partition.clone(), ());
+                    let mark = self.host.run_on_each(vec![item], |hosted, ()| {
                         hosted.mark_of_former_topic();
                         Ok(())
                     });
@@ -358,7 +268,7 @@ impl ReplicaManager {
 
         let id = self.id;
         let results =
-            self.shards.run_on_each(items.collect(), move |partition, (state, settings)| {
+            self.host.run_on_each(items.collect(), move |partition, (state, settings)| {
                 if let Some(settings) = settings {
                     partition.log.set_config(settings);
                 }
@@ -395,9 +305,7 @@ impl ReplicaManager {
             }
         }
 
-        if let Some(fetchers) = self.fetchers.get() {
-            fetchers.follow(following);
-        }
+        self.host.follow(following);
     }
 
     /// After a log directory has failed, the controller repeats its last assignments, and learns from the errors
@@ -409,56 +317,13 @@ impl ReplicaManager {
 
         let items = repeated.iter().map(|role| (role.assigned.partition.clone(), ()));
         let usable =
-            self.shards.run_on_each(items.collect(), |partition, ()| partition.log.check_usable());
+            self.host.run_on_each(items.collect(), |partition, ()| partition.log.check_usable());
         let usable = usable.await.unwrap_or_default();
         for (index, role) in repeated.iter().enumerate() {
             codes[role.at] = match usable.get(index) {
                 Some(Ok(())) => ErrorCode::STALE_CONTROLLER_EPOCH,
                 _ => ErrorCode::KAFKA_STORAGE_ERROR,
             };
-        }
-    }
-
-    /// Opens or creates the log of an assignment.
-    async fn open(
-        &self,
-        assigned: &AssignedRole,
-        config: &ConfigOf<'_>,
-        is_retry: bool,
-    ) -> Result<OpenOutcome, ErrorCode> {
-        let AssignedRole { partition, topic_id, state } = assigned;
-        let logs = self.logs.read().await;
-        let logs = logs.as_ref().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
-        let id = (!topic_id.is_zero()).then(|| topic_id.to_string());
-        if logs.take_loaded(partition, id.as_deref()) {
-            return Ok(OpenOutcome::Opened);
-        }
-
-        if let Some(id) = &id {
-            self.select_folder(logs, assigned, id).await?;
-        }
-
-        if self.shards.recovery().is_pending(partition) {
-            return Ok(OpenOutcome::Deferred);
-        }
-
-        let config = config(&partition.topic);
-        let opened = logs.create(partition.clone(), id.as_deref(), state.is_new, config);
-        match opened.await {
-            Ok(Ok(())) => Ok(OpenOutcome::Opened),
-            Ok(Err(LogError::Io(e))) if file::is_full(&e) && self.shards.tolerates_full_disks() => {
-                if !is_retry {
-                    warn!("The log of {partition} is created when its disk has room again: {e}");
-                }
-                self.lock().record_refused_log(assigned);
-                self.out_of_space.notify_one();
-                Ok(OpenOutcome::Deferred)
-            }
-            Ok(Err(e)) => {
-                error!("log of {partition} cannot be opened: {e}");
-                Err(ErrorCode::KAFKA_STORAGE_ERROR)
-            }
-            Err(ShardGone) => Err(ErrorCode::KAFKA_STORAGE_ERROR),
         }
     }
 
@@ -469,15 +334,10 @@ impl ReplicaManager {
         let leader = state.leader;
         let leader_epoch = state.leader_epoch;
         let leads = leader == self.id;
-        for listener in self.listeners.get().into_iter().flatten() {
-            let topic = &partition.topic;
-            let index = partition.partition;
-            // A coordinator that stays the leader need not load its log again.
-            match (led, leads) {
-                (false, true) => listener.leads(topic, index, leader_epoch),
-                (true, false) => listener.leadership_lost(topic, index, leader_epoch),
-                _ => {}
-            }
+
+        // A coordinator that stays the leader need not load its log again.
+        if led != leads {
+            self.host.notify_coordinators(&partition, leader_epoch, leads);
         }
 
         let following = Following {
@@ -502,11 +362,8 @@ impl ReplicaManager {
 
         let stopped = StopOrder::from_request(request);
         let codes = join_bounded(stopped.iter().map(|one| self.stop(one, kept)).collect()).await;
-        let deleted = stopped.iter().any(|one| one.delete);
-        if let Some(logs) = self.logs.read().await.as_ref()
-            && deleted
-        {
-            logs.forget_deleted().await;
+        if stopped.iter().any(|one| one.delete) {
+            self.host.forget_deleted().await;
         }
 
         let done = stopped.iter().zip(&codes).filter(|(_, code)| **code == ErrorCode::NONE);
@@ -542,7 +399,8 @@ impl ReplicaManager {
                 leader_epoch: known.map_or(*leader_epoch, |known| known.leader_epoch),
                 ..Assignment::default()
             };
-            let stopped = self.shards.run_on(partition.clone(), move |hosted| {
+            let item = (partition.clone(), leaderless);
+            let stopped = self.host.run_on_each(vec![item], |hosted, leaderless| {
                 hosted.become_follower(&leaderless);
                 Ok(())
             });
@@ -553,23 +411,47 @@ impl ReplicaManager {
             };
         }
 
-        let logs = self.logs.read().await;
-        let Some(logs) = logs.as_ref() else {
-            return ErrorCode::KAFKA_STORAGE_ERROR;
-        };
-        self.delete_or_set_aside(logs, stopped, kept).await.err().unwrap_or(ErrorCode::NONE)
+        H::delete_log(self, stopped, kept).await.err().unwrap_or(ErrorCode::NONE)
+    }
+
+    pub fn record_topic_ids(&self, request: &UpdateMetadataRequest) {
+        self.lock().record_topic_ids(request);
+    }
+
+    /// Ends the roles of the partitions that the controller lists without this broker. Their logs stay, as after a restart.
+    pub async fn give_up_unassigned(&self, request: &UpdateMetadataRequest) {
+        // Other metadata does not wait for a change of roles.
+        if self.lock().find_unassigned(request).is_empty() {
+            return;
+        }
+
+        // A later controller may have assigned a role while this request waited.
+        let _changing = self.lock_roles().await;
+        if !self.accept_controller(ControllerEpoch(request.controller_epoch)) {
+            return;
+        }
+
+        let stops = self.lock().find_unassigned(request);
+        for stop in &stops {
+            let hosted = self.lock().get(&stop.partition).copied();
+            self.end_role(stop, hosted);
+            self.withheld().remove(&stop.partition);
+        }
+
+        let items = stops.into_iter().map(|stop| (stop.partition, ()));
+        let cleared = self.host.run_on_each(items.collect(), |hosted, ()| {
+            hosted.clear_role();
+            Ok(())
+        });
+        let _ = cleared.await;
     }
 
     /// Stops fetching or coordinating for a partition, and forgets its role.
     pub(super) fn end_role(&self, stopped: &StopOrder, known: Option<HostedReplica>) {
         let partition = &stopped.partition;
-        if let Some(fetchers) = self.fetchers.get() {
-            fetchers.leave([partition]);
-        }
+        self.host.stop_following(partition);
         if let Some(known) = known.filter(|known| known.leads) {
-            for listener in self.listeners.get().into_iter().flatten() {
-                listener.leadership_lost(&partition.topic, partition.partition, known.leader_epoch);
-            }
+            self.host.notify_coordinators(partition, known.leader_epoch, false);
         }
         self.lock().record_stopped(stopped);
     }
@@ -577,16 +459,16 @@ impl ReplicaManager {
 
 /// Result of [`apply_role`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TakenRole {
+pub(super) struct TakenRole {
     /// The local broker was the leader before. If it still is, no other broker can have led in between.
-    pub has_led: bool,
+    has_led: bool,
     /// The partition has no leader, although this broker was told to lead. Its log has a later epoch than the assignment, and
     /// leading would erase that sign of an older ZooKeeper. `log_election` raises the epoch.
-    pub is_withheld: bool,
+    is_withheld: bool,
 }
 
 /// Gives a partition its role. Runs on the shard's thread.
-pub fn apply_role(
+pub(super) fn apply_role(
     partition: &mut Partition,
     id: BrokerId,
     state: &Assignment,
@@ -634,12 +516,13 @@ pub fn apply_role(
 
 #[cfg(test)]
 mod tests {
+    use proto::kafka::Uuid;
     use proto::kafka::messages::leader_and_isr::{
         LeaderAndIsrPartitionState, LeaderAndIsrTopicState,
     };
 
     use super::*;
-    use broker_storage::shard::{LogDirs, LogManagerSettings};
+    use broker_storage::shard::{LogDirs, LogManager, LogManagerSettings};
 
     fn assigned(controller_epoch: i32) -> LeaderAndIsrRequest {
         let states = (0..50).map(|partition_index| LeaderAndIsrPartitionState {

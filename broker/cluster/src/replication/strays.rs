@@ -7,13 +7,12 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use broker_common::ids::{BrokerId, ControllerEpoch, LeaderEpoch};
+use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_common::recover_orders::COMMAND;
 use broker_storage::log::LogConfig;
 use broker_storage::partition::Assignment;
 use broker_storage::shard::{LogManager, ShardGone, StoredLog};
-use proto::kafka::messages::update_metadata::UpdateMetadataRequest;
 use proto::kafka::{ErrorCode, Uuid};
 use tracing::{error, info};
 
@@ -134,38 +133,6 @@ async fn may_have_former_id(logs: &LogManager, partition: &TopicPartition, id: U
 }
 
 impl ReplicaManager {
-    pub fn record_topic_ids(&self, request: &UpdateMetadataRequest) {
-        self.lock().record_topic_ids(request);
-    }
-
-    /// Ends the roles of the partitions that the controller lists without this broker. Their logs stay, as after a restart.
-    pub async fn give_up_unassigned(&self, request: &UpdateMetadataRequest) {
-        // Other metadata does not wait for a change of roles.
-        if self.lock().find_unassigned(request).is_empty() {
-            return;
-        }
-
-        // A later controller may have assigned a role while this request waited.
-        let _changing = self.lock_roles().await;
-        if !self.accept_controller(ControllerEpoch(request.controller_epoch)) {
-            return;
-        }
-
-        let stops = self.lock().find_unassigned(request);
-        for stop in &stops {
-            let hosted = self.lock().get(&stop.partition).copied();
-            self.end_role(stop, hosted);
-            self.withheld().remove(&stop.partition);
-        }
-
-        let items = stops.into_iter().map(|stop| (stop.partition, ()));
-        let cleared = self.shards().run_on_each(items.collect(), |hosted, ()| {
-            hosted.clear_role();
-            Ok(())
-        });
-        let _ = cleared.await;
-    }
-
     /// Compares the folder of a partition that has no role yet with the topic id in ZooKeeper.
     pub async fn identify_folder(&self, partition: &TopicPartition, topic_id: Uuid) -> Identity {
         let logs = self.logs().await;

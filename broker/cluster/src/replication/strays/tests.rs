@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use broker_common::ids::BrokerEpoch;
+use broker_common::ids::{BrokerEpoch, ControllerEpoch};
 use broker_storage::shard::{LogDirs, LogManagerSettings};
 use proto::kafka::messages::leader_and_isr::{
     LeaderAndIsrPartitionState, LeaderAndIsrRequest, LeaderAndIsrTopicState,
@@ -12,7 +12,7 @@ use proto::kafka::messages::stop_replica::{
     StopReplicaPartitionState, StopReplicaRequest, StopReplicaTopicState,
 };
 use proto::kafka::messages::update_metadata::{
-    UpdateMetadataPartitionState, UpdateMetadataTopicState,
+    UpdateMetadataPartitionState, UpdateMetadataRequest, UpdateMetadataTopicState,
 };
 use proto::records::{BatchBuilder, BatchOptions, Origin};
 

@@ -11,7 +11,6 @@ use broker_cluster::controller::request::ControllerRequest;
 use broker_cluster::controller::{self, SubmittedIsrChange};
 use broker_cluster::coordinator::AppendId;
 use broker_cluster::group::coordinator::GroupCoordinator;
-use broker_cluster::replication::fence::Fence;
 use broker_cluster::txn::connections::ProducerConnections;
 use broker_cluster::txn::coordinator::TransactionCoordinator;
 use broker_common::clock::Clock;
@@ -48,6 +47,7 @@ use super::plan::{MS, SECOND};
 use super::repairs::{Repairer, Workshop};
 use super::replication::{Following, IsrSender, Parked};
 use super::retention::TopicSettings;
+use super::roles::Roles;
 use super::scrubs::Scrubber;
 use super::session::{Output, Shared};
 use super::shares::Shares;
@@ -94,7 +94,7 @@ pub(super) struct Process {
     pub(super) shard: SimShard,
     pub(super) logs: Arc<SimLogs>,
     pub(super) settings: TopicSettings,
-    pub(super) fence: Fence,
+    pub(super) roles: Roles,
     pub(super) image: Arc<ClusterImage>,
     /// of its registration
     pub(super) epoch: BrokerEpoch,
@@ -219,11 +219,13 @@ impl World {
         let (id, life) = (id_of(index), node.lives);
         let shared = Shared::default();
         shared.set_time(MORNING_MS + (self.now / MS) as i64);
+        let inventory = Rc::new(inventory);
+        let roles = Roles::new(id, inventory.clone());
         #[allow(
             clippy::arc_with_non_send_sync,
             reason = "the real broker shares its logs among threads"
         )]
-        let logs = Arc::new(SimLogs::new(inventory, shared.clone()));
+        let logs = Arc::new(SimLogs::new(inventory, roles.replicas.clone(), shared.clone()));
         let (stop, is_stopped) = watch::channel(false);
         let (requests, commands) = mpsc::channel(1024);
         let is_registered = Rc::new(Cell::new(false));
@@ -272,7 +274,7 @@ impl World {
             shard,
             logs,
             settings: TopicSettings::new(self.plan.topic),
-            fence: Fence::new(id),
+            roles,
             image: Arc::default(),
             epoch: BrokerEpoch::NONE,
             following: BTreeMap::new(),
@@ -417,7 +419,8 @@ impl World {
         loop {
             let Some(process) = self.at(node) else { return };
             process.set_clock(now_ms);
-            let mut is_busy = self.run_task(node);
+            let mut is_busy = self.run_roles(node);
+            is_busy |= self.run_task(node);
             is_busy |= self.appends_are_done(node);
             is_busy |= self.begin_produces(node);
             is_busy |= self.coordinate(node);
@@ -462,7 +465,7 @@ impl World {
         is_busy
     }
 
-    fn take_output(&mut self, node: usize, life: u64, output: Output) {
+    pub(super) fn take_output(&mut self, node: usize, life: u64, output: Output) {
         let Some(process) = self.process_mut(node, life) else {
             return;
         };

@@ -80,6 +80,14 @@ impl Volume {
         checkpoint.map_or(0, |one| one.recovery_point.min(one.high_watermark))
     }
 
+    /// Takes the logs without a folder out of the checkpoints.
+    pub(super) fn forget_absent_logs(&mut self) {
+        let mut checkpoints = std::mem::take(&mut self.checkpoints);
+        checkpoints.retain(|partition, _| self.has_folder(partition));
+        self.synced.retain(|partition, _| checkpoints.contains_key(partition));
+        self.checkpoints = checkpoints;
+    }
+
     /// Notes that the disk is next used in another boot.
     pub(super) fn reboot(&mut self) {
         self.has_lost_power = true;
@@ -293,11 +301,8 @@ impl World {
         let node = &mut self.nodes[index];
         let clean = std::mem::take(&mut node.volume.was_clean);
         let whole = !node.volume.has_lost_power;
-        let mut checkpoints = node.volume.checkpoints.clone();
-        checkpoints.retain(|partition, _| node.volume.has_folder(partition));
-        node.volume.synced.retain(|partition, _| checkpoints.contains_key(partition));
-        node.volume.checkpoints.clone_from(&checkpoints);
-        for (partition, checkpoint) in checkpoints {
+        node.volume.forget_absent_logs();
+        for (partition, checkpoint) in node.volume.checkpoints.clone() {
             let dir = self.nodes[index].volume.folder(&partition);
             let options = LoadOptions {
                 log_start: checkpoint.log_start,
@@ -334,11 +339,11 @@ impl World {
         }
     }
 
-    pub(super) fn open_log(&mut self, index: usize, partition: &TopicPartition) {
+    pub(super) fn open_log(&mut self, index: usize, partition: &TopicPartition, config: LogConfig) {
         let dir = self.nodes[index].volume.folder(partition);
-        let opened = fs::create_dir_all(&dir)
-            .map_err(Into::into)
-            .and_then(|()| open_log(&dir, self.load_options(index, partition)));
+        let options = LoadOptions { config, ..self.load_options(index, partition) };
+        let opened =
+            fs::create_dir_all(&dir).map_err(Into::into).and_then(|()| open_log(&dir, options));
         match opened {
             Ok(log) => {
                 let node = &mut self.nodes[index];
@@ -347,7 +352,6 @@ impl World {
                 node.accidents.given_up.remove(partition);
                 if let Some(process) = &mut node.process {
                     process.shard.add_partition(partition.clone(), log, 0);
-                    process.logs.inventory.add(std::slice::from_ref(partition));
                 }
             }
             Err(e) => self.fail("LogsLoad", format!("broker {}: {e}", index + 1)),
@@ -356,12 +360,12 @@ impl World {
 
     pub(super) fn delete_log(&mut self, index: usize, partition: &TopicPartition) {
         let node = &mut self.nodes[index];
-        node.volume.checkpoints.remove(partition);
+        if let Some(process) = &mut node.process {
+            process.shard.remove(partition);
+            process.looked.remove(partition);
+        }
         node.accidents.has_had.remove(partition);
         let _ = fs::remove_dir_all(node.volume.folder(partition));
-        if let Some(process) = &node.process {
-            process.logs.inventory.remove(std::slice::from_ref(partition));
-        }
     }
 
     /// Writes the checkpoints, as the control thread does every few seconds, after the syncs of

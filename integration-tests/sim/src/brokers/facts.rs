@@ -175,6 +175,8 @@ pub enum Seen<'a> {
         broker: usize,
         life: u64,
         controller_epoch: ControllerEpoch,
+        /// the latest controller that it had obeyed when the request began
+        obeyed_before: ControllerEpoch,
         for_epoch: BrokerEpoch,
         epoch: BrokerEpoch,
     },

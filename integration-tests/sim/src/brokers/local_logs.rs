@@ -1,50 +1,42 @@
 //! Shows a simulated broker's logs to the broker's own elections by logs. These logs have one directory and no topic ids.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use broker_cluster::log_election::{LocalLog, LocalLogs, LogSummary};
+use broker_cluster::replication::replica_manager::ReplicaManager;
 use broker_common::names::TopicPartition;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::{Inventory, Partition, SimShard};
 use proto::kafka::Uuid;
 use tokio::sync::Notify;
 
+use super::roles::SimHost;
 use super::session::Shared;
 
 /// The state that the world and the broker's task share.
 pub(super) struct SimLogs {
-    pub(super) inventory: Inventory,
+    pub(super) inventory: Rc<Inventory>,
+    replicas: Rc<ReplicaManager<SimHost>>,
     shared: Shared,
     image: RefCell<Arc<ClusterImage>>,
-    withheld: RefCell<BTreeSet<TopicPartition>>,
     changed: Notify,
 }
 
 impl SimLogs {
-    pub(super) fn new(inventory: Inventory, shared: Shared) -> Self {
-        Self {
-            inventory,
-            shared,
-            image: RefCell::default(),
-            withheld: RefCell::default(),
-            changed: Notify::new(),
-        }
+    pub(super) fn new(
+        inventory: Rc<Inventory>,
+        replicas: Rc<ReplicaManager<SimHost>>,
+        shared: Shared,
+    ) -> Self {
+        Self { inventory, replicas, shared, image: RefCell::default(), changed: Notify::new() }
     }
 
     /// To be called after each request of the controller.
     pub(super) fn on_roles_changed(&self, image: &Arc<ClusterImage>) {
         self.image.replace(image.clone());
         self.changed.notify_one();
-    }
-
-    pub(super) fn set_withheld(&self, partition: &TopicPartition, is_withheld: bool) {
-        let mut withheld = self.withheld.borrow_mut();
-        match is_withheld {
-            true => withheld.insert(partition.clone()),
-            false => withheld.remove(partition),
-        };
     }
 }
 
@@ -74,7 +66,7 @@ impl LocalLogs for SimLogs {
     }
 
     fn withheld(&self) -> Vec<TopicPartition> {
-        self.withheld.borrow().iter().cloned().collect()
+        self.replicas.withheld_partitions()
     }
 
     async fn changed(&self) {

@@ -3,19 +3,21 @@
 //! **What is real**: the controller with its election, its reads and its writes in ZooKeeper; registration; the shard with
 //! its partitions, logs, files and cleaner; what followers ask and cut; the group coordinator; delivery to share groups; the lease and the
 //! failure detector; and the whole ZooKeeper server and its clients' session machine. The loops of the session, the lease, the watches,
-//! the repairs and the offers of full disks are real too: `task` polls their futures. **What is simulated**: the network, the
-//! clocks, what a power cut leaves of files, and the handlers and drivers that `integration-tests/README.md` lists.
+//! the repairs and the offers of full disks are real too, and so is the replica manager: `task` polls their futures. **What is
+//! simulated**: the network, the clocks, what a power cut leaves of files, and the handlers and drivers that
+//! `integration-tests/README.md` lists.
 //!
 //! | file | what it is |
 //! | --- | --- |
 //! | `plan`, `limits`, `faults` | what a seed makes of a run; what happens to it |
 //! | `world` | one queue of events, one source of chance |
 //! | `net`, `packets`, `late` | connections between all parts; lost and rejected packets; late requests |
-//! | `slow` | slow syncs and narrow links |
+//! | `slow` | slow syncs, narrow links, and changes of roles that take time |
 //! | `zookeeper` | a real server without files, and what is written in it |
 //! | `session`, `task`, `wires` | the line between the world and a broker's tasks; their executor; their connections |
 //! | `member`, `local_logs` | the host of the broker's loops for session and controller; the logs as they see them |
 //! | `lease`, `watchers` | the same for its own lease, and for its watch on the leases of others |
+//! | `roles` | the same for its replica manager, which takes the controller's requests |
 //! | `broker`, `requests`, `replication`, `channel` | the carrying in one broker: requests, followers, the controller's ways |
 //! | `coordinators`, `groups`, `transactions` | the same around its coordinators |
 //! | `shares` | the same around its delivery to a share group |
@@ -92,6 +94,7 @@ mod replication;
 mod requests;
 mod restores;
 mod retention;
+mod roles;
 pub mod rot;
 pub mod scenarios;
 mod scrubs;

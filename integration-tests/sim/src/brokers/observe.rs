@@ -19,6 +19,7 @@ use super::group_facts::GroupEvent;
 use super::net::Party;
 use super::operator::LATE_TOPIC;
 use super::plan::{MS, SECOND};
+use super::roles::led_epoch;
 use super::scenarios::UNCLEAN;
 use super::transactional::marker_of;
 use super::world::{Event, World};
@@ -486,10 +487,8 @@ impl World {
     /// Returns `None` unless that broker runs, and knows that it leads.
     fn offsets_of_leader(&mut self, partition: &TopicPartition, leader: i32) -> Option<Offsets> {
         let process = self.at(usize::try_from(leader - 1).ok()?)?;
-        if !process.fence.get(partition)?.leads {
-            return None;
-        }
-        process.shard.offsets().get(partition).copied()
+        let hosted = process.shard.partitions().find(|hosted| hosted.name == *partition)?;
+        led_epoch(hosted).map(|_| hosted.log.offsets())
     }
 
     /// The cluster has to be whole by now: all replicas in sync, equal, and everything committed.

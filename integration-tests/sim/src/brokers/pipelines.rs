@@ -59,7 +59,7 @@ impl World {
 
         let facts = ReplicaFacts {
             may_be_compacted: self.plan.is_compacted(partition),
-            is_reassigning: process.fence.reassigned().contains_key(partition),
+            is_reassigning: process.roles.replicas.reassigning_partitions().contains_key(partition),
         };
         let may_overlap =
             |partition: &_| process.overlap.is_allowed(partition, &process.image, facts);

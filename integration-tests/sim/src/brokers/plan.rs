@@ -12,7 +12,7 @@ use super::faults::{Fault, Kind, Planned};
 use super::hints::{Hint, WrongHint};
 use super::limits::Limits;
 use super::rot::Rot;
-use super::slow::Hardware;
+use super::slow::{Delays, Hardware};
 
 /// Times of the simulator are microseconds.
 pub const MS: u64 = 1000;
@@ -104,6 +104,8 @@ pub struct Plan {
     pub delay: u64,
     /// `None`: disks and links are quick
     pub hardware: Option<Hardware>,
+    /// `None`: a change of roles ends at once
+    pub delays: Option<Delays>,
     pub producers: usize,
     /// `max.in.flight.requests.per.connection` of the idempotent producers without transactions
     pub max_in_flight: usize,
@@ -169,6 +171,7 @@ impl Plan {
             retention_ms: None,
             delay: *rng.pick(&[MS / 2, 2 * MS, 20 * MS]),
             hardware: None,
+            delays: None,
             producers: 3,
             max_in_flight: 1,
             older_runs: 0,

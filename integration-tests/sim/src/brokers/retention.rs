@@ -115,13 +115,27 @@ impl World {
     fn apply_settings(&mut self, node: usize) {
         for index in 0..self.plan.partitions {
             let partition = TopicPartition::new(self.plan.topic, index);
-            let config = self.log_config(&partition);
-            let Some(process) = self.at(node) else { return };
-            let has_role = process.fence.get(&partition).is_some();
-            let config = process.settings.apply(id_of(node), config, has_role);
-            if let Some(log) = process.shard.log_mut(&partition) {
+            let has_role =
+                self.at(node).is_some_and(|one| one.roles.replicas.is_hosted(&partition));
+            let config = self.config_on(node, &partition, has_role);
+            if let Some(log) = self.at(node).and_then(|one| one.shard.log_mut(&partition)) {
                 log.set_config(config);
             }
+        }
+    }
+
+    /// Returns the settings of a log, as its broker knows them. Only runs with accidents store settings in ZooKeeper.
+    pub(super) fn config_on(
+        &self,
+        node: usize,
+        partition: &TopicPartition,
+        has_role: bool,
+    ) -> LogConfig {
+        let config = self.log_config(partition);
+        let is_stored = self.plan.has_accidents() && &*partition.topic == self.plan.topic;
+        match &self.nodes[node].process {
+            Some(process) if is_stored => process.settings.apply(id_of(node), config, has_role),
+            _ => config,
         }
     }
 }

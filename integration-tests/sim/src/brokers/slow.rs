@@ -39,6 +39,13 @@ impl Hardware {
     }
 }
 
+/// The longest times of work that other runs do at once. Each piece takes a random part of its time.
+#[derive(Debug, Clone, Copy)]
+pub struct Delays {
+    /// One step of a change of roles.
+    pub role_step: u64,
+}
+
 /// The work that slow machines have not finished.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {

@@ -33,6 +33,10 @@ impl Task {
         }
     }
 
+    pub(super) fn is_over(&self) -> bool {
+        self.is_over
+    }
+
     /// Whether there was anything to do.
     pub(super) fn run(&mut self) -> bool {
         if self.is_over || !self.flag.0.swap(false, Ordering::AcqRel) {

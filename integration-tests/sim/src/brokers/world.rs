@@ -476,7 +476,7 @@ impl World {
             // the waiting task may be gone
             Event::PauseOver { over, .. } => drop(over.send(())),
             Event::Channel { id, .. } => self.connect_channel(node, id),
-            Event::Obey { asker, request, .. } => self.answer_control(node, asker, *request),
+            Event::Obey { asker, request, .. } => self.begin_control(node, asker, *request),
             Event::Fetch { leader, .. } => self.fetch(node, leader),
             Event::InterruptFetch { leader, .. } => self.interrupt_fetch(node, leader),
             Event::CheckFollowers { .. } => {

@@ -1,9 +1,9 @@
 //! Plans that aim at one situation of the brokers, which random plans meet only rarely.
 
 use sim::Coverage;
-use sim::brokers::plan::SECOND;
-use sim::brokers::slow::Hardware;
-use sim::brokers::{Plan, World};
+use sim::brokers::plan::{MS, SECOND};
+use sim::brokers::slow::{Delays, Hardware};
+use sim::brokers::{Plan, Scenario, World};
 
 /// Runs the first seeds of a plan, and requires that this event occurs in them.
 fn exercise(seeds: u64, event: &str, plan: impl Fn(u64) -> Plan) {
@@ -23,5 +23,15 @@ fn slowest_syncs_of_zookeeper_refuse_no_request() {
         let plan = Plan::calm(seed).with_slow_hardware();
         let slowest = |drawn| Hardware { zookeeper_sync: 5 * SECOND, ..drawn };
         Plan { hardware: plan.hardware.map(slowest), ..plan }
+    });
+}
+
+/// Kills, fetches and the next controller's requests arrive between the steps of a broker that takes its roles.
+#[test]
+fn faults_during_changes_of_roles_break_nothing() {
+    let scenario = Scenario::find("KIP-101").expect("a scenario of this name");
+    exercise(2, "change of roles took time", |seed| Plan {
+        delays: Some(Delays { role_step: 60 * MS }),
+        ..scenario.plan(seed)
     });
 }

@@ -2,15 +2,14 @@
 
 use super::{Facts, Seen, Verdict};
 
-pub(super) fn check(facts: &Facts, seen: &Seen<'_>) -> Verdict {
-    let Seen::Obeys { broker, life, controller_epoch, .. } = seen else {
+pub(super) fn check(_: &Facts, seen: &Seen<'_>) -> Verdict {
+    let Seen::Obeys { broker, controller_epoch, obeyed_before, .. } = seen else {
         return Verdict::Silent;
     };
-    let last = facts.obeyed.get(&(*broker, *life)).copied().unwrap_or_default();
-    match last <= *controller_epoch {
+    match obeyed_before <= controller_epoch {
         true => Verdict::Holds,
         false => Verdict::Broken(format!(
-            "broker {} obeys the controller of epoch {controller_epoch} after that of {last}",
+            "broker {} obeys the controller of epoch {controller_epoch} after that of {obeyed_before}",
             broker + 1
         )),
     }

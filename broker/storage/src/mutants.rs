@@ -156,6 +156,12 @@ pub enum Mutant {
     ReplayPastGap,
     /// a replay takes a damaged block for the end of the journal
     TakeDamagedBlockForTorn,
+    /// a follower fetches again, and so acknowledges its records, before it has synced them
+    FetchBeforeSync,
+    /// a follower acknowledges the unsynced records that it has from a former role or a killed run
+    SyncOnlyAfterAppend,
+    /// a leader commits records that only its followers have synced
+    CommitBeforeOwnSync,
 }
 
 #[cfg(debug_assertions)]

@@ -116,6 +116,9 @@ pub(super) fn apply(
     let allowed =
         cfg!(debug_assertions).then(|| AllowedChange::new(&partition.log, leader_epoch, &work));
 
+    let skips_sync = mutants::is_active(Mutant::FetchBeforeSync)
+        || mutants::is_active(Mutant::SyncOnlyAfterAppend) && !matches!(work, Work::Append { .. });
+
     let mut compared = true;
     let mut comparison = None;
     let has_room = partition.has_room();
@@ -211,7 +214,7 @@ pub(super) fn apply(
         unconfirmed_from: log.unconfirmed_from(),
         is_adopted: log.is_adopted(),
         has_room: partition.has_room(),
-        needs_sync: partition.needs_sync(),
+        needs_sync: partition.needs_sync() && !skips_sync,
         awaits_sync_to_join: partition.awaits_sync_to_join(),
         later_epoch,
     })

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
+use broker_storage::log::FlushJob;
 use broker_storage::partition::follower::{EpochEnd, LeaderFeatures};
 use broker_storage::shard::{SimShard, Throttle, Window};
 use proto::kafka::messages::fetch::{FetchRequest, FetchResponse};
 use proto::kafka::{ErrorCode, Uuid};
 use tokio::time::Instant;
 
-use super::apply::{Work, apply};
+use super::apply::{Done, Work, apply};
 use super::followers::{Followers, Step};
 use super::offset_queries::{Asked, Question};
 
@@ -47,6 +48,14 @@ pub enum LeaderAnswer {
     },
 }
 
+/// A change of a log whose records are not on the disk yet.
+struct Unsynced {
+    partition: TopicPartition,
+    job: FlushJob,
+    /// `None` once the partition has got another role. Its sync still ends.
+    step: Option<(Step, Done)>,
+}
+
 pub struct SimFetcher {
     followers: Followers,
     replica: BrokerId,
@@ -55,6 +64,9 @@ pub struct SimFetcher {
     throttle: Throttle,
     /// when the simulator's clock showed 0
     zero: Instant,
+    /// See [`Self::defer_syncs`].
+    defers_syncs: bool,
+    unsynced: Vec<Unsynced>,
 }
 
 impl SimFetcher {
@@ -68,6 +80,39 @@ impl SimFetcher {
             leader,
             throttle: Throttle::new(Window::default()),
             zero: Instant::now(),
+            defers_syncs: false,
+            unsynced: Vec::new(),
+        }
+    }
+
+    /// Lets each sync last until [`Self::end_syncs`]. Otherwise it ends within the step that needs it.
+    pub fn defer_syncs(&mut self) {
+        self.defers_syncs = true;
+    }
+
+    /// Whether the fetcher waits for its disk. It fetches no partition meanwhile.
+    pub fn is_syncing(&self) -> bool {
+        !self.unsynced.is_empty()
+    }
+
+    /// Runs the deferred syncs, and finishes the steps that have waited for them.
+    pub fn end_syncs(&mut self, shard: &mut SimShard, now_ms: u64) {
+        let now = self.instant_at(now_ms);
+        let time = i64::try_from(now_ms).unwrap_or(i64::MAX);
+        for Unsynced { partition, job, step } in std::mem::take(&mut self.unsynced) {
+            let (ticket, result) = (job.ticket(), job.run());
+            let synced = shard
+                .run_on(&partition, move |hosted| hosted.log.on_flush_done(ticket, result, time));
+            if let Some((step, done)) = step {
+                self.followers.on_step_done(partition, step, synced.map(|()| done), now);
+            }
+        }
+    }
+
+    /// A real fetcher takes its orders after the sync, and an order discards the state that the step has left.
+    fn forget_unsynced_step(&mut self, partition: &TopicPartition) {
+        for unsynced in self.unsynced.iter_mut().filter(|one| one.partition == *partition) {
+            unsynced.step = None;
         }
     }
 
@@ -76,11 +121,13 @@ impl SimFetcher {
     }
 
     pub fn follow(&mut self, partition: TopicPartition, leader_epoch: LeaderEpoch) {
+        self.forget_unsynced_step(&partition);
         self.followers.follow(partition, Uuid::ZERO, leader_epoch);
         self.followers.refresh_topic_ids();
     }
 
     pub fn leave(&mut self, partition: &TopicPartition) {
+        self.forget_unsynced_step(partition);
         self.followers.leave(partition);
         self.followers.refresh_topic_ids();
     }
@@ -103,7 +150,7 @@ impl SimFetcher {
     /// Does what can be done here; what is to be sent then. Nothing: all partitions are left alone for now.
     pub fn next_requests(&mut self, shard: &mut SimShard, now_ms: u64) -> Vec<Request> {
         self.followers.resume(self.instant_at(now_ms));
-        if self.followers.is_empty() {
+        if self.followers.is_empty() || self.is_syncing() {
             return Vec::new();
         }
 
@@ -115,6 +162,9 @@ impl SimFetcher {
                 let mut asked: Vec<_> = todo.asked;
                 asked.sort_by(|a, b| a.partition.cmp(&b.partition));
                 return asked.into_iter().map(to_request).collect();
+            }
+            if self.is_syncing() {
+                return Vec::new();
             }
         }
 
@@ -184,14 +234,25 @@ impl SimFetcher {
 
             let step = Step::from_work(&work);
             let time = i64::try_from(now_ms).unwrap_or(i64::MAX);
-            let done = shard.run_on(&partition, move |hosted| {
+            let defers_syncs = self.defers_syncs;
+            let applied = shard.run_on(&partition, move |hosted| {
                 let done = apply(hosted, epoch, work, time)?;
-                if done.needs_sync {
+                if done.needs_sync && !defers_syncs {
                     hosted.log.flush(time)?;
                 }
-                Ok(done)
+                let job = if done.needs_sync { hosted.log.flush_job()? } else { None };
+                Ok((done, job))
             });
-            self.followers.on_step_done(partition, step, done, now);
+
+            match applied {
+                Ok((done, Some(job))) => {
+                    self.unsynced.push(Unsynced { partition, job, step: Some((step, done)) });
+                }
+                applied => {
+                    let done = applied.map(|(done, _)| done);
+                    self.followers.on_step_done(partition, step, done, now);
+                }
+            }
         }
     }
 }

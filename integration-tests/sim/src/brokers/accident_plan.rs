@@ -25,6 +25,8 @@ pub enum AccidentKind {
     AbsentForTwoStarts,
     /// a machine gets a new card
     EmptyDisk,
+    /// the same if each partition has another replica in sync, and the machine is away until then
+    DeadCard,
     /// the folder of one partition is removed
     LostFolder,
     /// a machine gets an image of its disk that was taken at a clean stop
@@ -48,6 +50,7 @@ pub enum AccidentKind {
 }
 
 impl AccidentKind {
+    /// The kinds that random plans draw from. A further one would change the plan of each recorded seed.
     pub const ALL: &'static [Self] = &[
         Self::PowerLoss,
         Self::AbsentForOneStart,
@@ -72,6 +75,7 @@ impl AccidentKind {
             Self::AbsentForOneStart => "accident: disk absent for one start",
             Self::AbsentForTwoStarts => "accident: disk absent for two starts",
             Self::EmptyDisk => "accident: empty disk",
+            Self::DeadCard => "accident: dead card",
             Self::LostFolder => "accident: folder lost",
             Self::OlderDiskOfStop => "accident: older disk, copied at a stop",
             Self::OlderDiskOfRun => "accident: older disk, copied while running",
@@ -172,7 +176,7 @@ impl Plan {
 
     /// One accident or two, among a few ordinary faults.
     pub fn with_accidents(seed: u64) -> Self {
-        let mut plan = Self::small(seed);
+        let mut plan = Self::small(seed).with_random_syncs();
         let mut rng = Rng::new(seed ^ 0xACC1DE);
         let (careful, empty) = (Habit::Careful, Habit::StartsEmpty);
         plan.habit = *rng.pick(&[careful, careful, careful, empty, Habit::ElectsUncleanly]);

@@ -163,6 +163,7 @@ impl World {
             AccidentKind::AbsentForOneStart
             | AccidentKind::AbsentForTwoStarts
             | AccidentKind::EmptyDisk
+            | AccidentKind::DeadCard
             | AccidentKind::LostFolder => is_free(accident.node),
             AccidentKind::OlderDiskOfStop | AccidentKind::OlderDiskOfRun => {
                 is_free(accident.node) && state.image.is_some()
@@ -196,6 +197,10 @@ impl World {
                 Some(DiskChange::Unmount)
             }
             AccidentKind::EmptyDisk => Some(DiskChange::Empty),
+            AccidentKind::DeadCard => {
+                self.keep_off(node, down_for + lasts);
+                self.can_spare_card(node).then_some(DiskChange::Empty)
+            }
             AccidentKind::LostFolder => {
                 Some(DiskChange::RemoveFolder(TopicPartition::new(self.plan.topic, index)))
             }
@@ -366,6 +371,7 @@ impl World {
     }
 
     fn exchange_volumes(&mut self, [one, other]: [usize; 2]) -> [usize; 2] {
+        self.facts.is_durable = false;
         let first = std::mem::take(&mut self.nodes[one].volume);
         self.nodes[one].volume = std::mem::replace(&mut self.nodes[other].volume, first);
         for node in [one, other] {
@@ -391,6 +397,10 @@ impl World {
                 self.nodes[index].accidents.image = Some(new);
             }
             return;
+        }
+        self.facts.is_durable &= matches!(change, DiskChange::Empty) && self.can_spare_card(index);
+        if self.facts.is_durable {
+            self.coverage.happened("card died next to another replica in sync");
         }
         // An image with ZooKeeper's run number cannot be told from a disk that has lost what it had not synced.
         let state = &self.nodes[index].accidents;

@@ -424,10 +424,11 @@ impl World {
         };
         let life = process.life;
         for (partition, job) in process.shard.take_flushes() {
-            let synced = Event::Synced { node, life, partition, job };
+            let synced = Event::Synced { node, life, partition, job: Box::new(job) };
             let at = self.end_of_sync(node);
             self.schedule(at, synced);
         }
+        self.begin_syncs_of_fetchers(node);
     }
 
     pub(super) fn disk_has_synced(
@@ -463,14 +464,21 @@ impl World {
 
     /// Of what was not synced any part is there afterwards, the last batch perhaps torn.
     pub(super) fn lose_unsynced(&mut self, index: usize) {
-        let Some(process) = &self.nodes[index].process else {
-            return;
+        let node = &self.nodes[index];
+        // A killed broker has left its unsynced records in the page cache. Only `log.flush.before.ack` promises anything then.
+        let is_cached = !node.volume.was_clean && !node.volume.has_lost_power;
+        let partitions: Vec<TopicPartition> = match &node.process {
+            Some(process) => process.shard.offsets().into_keys().collect(),
+            None if is_cached && self.plan.syncs_first() => {
+                node.volume.synced.keys().cloned().collect()
+            }
+            None => return,
         };
-        let all = process.shard.offsets();
-        for (partition, offsets) in all {
+
+        for partition in partitions {
             let dir = self.nodes[index].volume.folder(&partition);
-            let synced = self.nodes[index].volume.synced.get(&partition).copied();
-            let lost = self.tear(&dir, offsets.recovery_point.max(synced.unwrap_or(0)));
+            let synced = self.synced_end(index, &partition);
+            let lost = self.tear(&dir, synced);
             if lost {
                 self.torn.push(partition.clone());
                 self.nodes[index].damaged.insert(partition, false);

@@ -59,6 +59,12 @@ pub enum Seen<'a> {
         committed: Entry,
         there: Option<Entry>,
     },
+    /// a replica that is in sync has its log on the disk up to there
+    OnDisk {
+        broker: usize,
+        partition: &'a TopicPartition,
+        synced_end: i64,
+    },
     /// a replica has these in its log
     Has {
         broker: usize,
@@ -284,6 +290,9 @@ pub struct Open {
 pub struct Facts {
     /// by offset, from 0 on; after an accident, the history that the leader continues
     pub committed: BTreeMap<TopicPartition, Vec<Entry>>,
+    /// The promise of `log.flush.before.ack` is in force. Another ZooKeeper ends it, and so does an unclean election. So does each
+    /// change of a disk, except for the first death of a card while each partition has another replica in sync.
+    pub is_durable: bool,
     /// the offset below which some replica has compacted
     pub compacted: BTreeMap<TopicPartition, i64>,
     /// the offset below which the retention of some replica has deleted

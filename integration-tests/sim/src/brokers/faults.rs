@@ -182,8 +182,12 @@ impl World {
                     return;
                 }
                 for node in 0..self.nodes.len() {
-                    if self.nodes[node].process.is_some() {
+                    // A broker that is down has its next start already.
+                    let is_up = self.nodes[node].process.is_some();
+                    if is_up || self.plan.syncs_first() {
                         self.cut_power(node);
+                    }
+                    if is_up {
                         let later = (pick >> (8 * node)) % (2 * SECOND);
                         self.schedule(over + later, Event::Start { node });
                     }

@@ -22,6 +22,7 @@
 //! | `coordinators`, `groups`, `transactions` | the same around its coordinators |
 //! | `shares` | the same around its delivery to a share group |
 //! | `disk`, `space`, `retention` | a broker's files; full disks; retention with its clock and its settings |
+//! | `durability` | brokers that sync before they acknowledge; cuts of all machines, and dead cards |
 //! | `compaction`, `absences` | keys and cleaners; machines that are switched off |
 //! | `ordinary` | days without an accident |
 //! | `rot`, `hints`, `scrubs`, `repairs` | damage in old segments and in the other files; its discovery; the host of the repairs |
@@ -38,7 +39,7 @@
 //! # Faults
 //!
 //! - Of three replicas one at a time may lose what it has not synced, and only while all are in sync. Other faults may follow
-//!   before it has caught up. In some runs everything is synced, and then all machines lose power together.
+//!   before it has caught up. In most runs, committed records are synced. All machines then lose power together at any moment.
 //! - A message that was sent arrives, even when its sender has given up or died since.
 //!
 //! Three seeds in ten add these events. One simulated second stands for the day of `delete.retention.ms`.
@@ -66,6 +67,7 @@ mod coordinators;
 mod copies;
 pub mod coverage;
 mod disk;
+mod durability;
 pub mod facts;
 pub mod faults;
 pub mod group_facts;

@@ -68,6 +68,7 @@ impl World {
             }
             if known < to {
                 self.look_in_sync(&partition);
+                self.look_on_disks(&partition);
             }
         }
     }
@@ -313,6 +314,7 @@ impl World {
             }
         }
         self.look_in_sync(&partition);
+        self.look_on_disks(&partition);
     }
 
     /// Whether a broker runs, and its own session has its registration.

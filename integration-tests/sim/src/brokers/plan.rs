@@ -33,6 +33,12 @@ const ACCIDENT_PERCENT: usize = 25;
 /// Selects those seeds. It spares the seeds that have failed without accidents.
 const ACCIDENT_SALT: u64 = 0xACC0A1;
 
+/// Share of the random seeds that get [`Plan::with_syncs_before_ack`], in percent.
+const SYNCS_PERCENT: usize = 50;
+
+/// Selects those seeds. It spares the seeds that have failed with other plans.
+const SYNCS_SALT: u64 = 0x1B23;
+
 /// Share of the seeds without accidents whose producers have five requests in flight, in percent.
 const PIPELINING_PERCENT: usize = 50;
 
@@ -81,6 +87,8 @@ pub struct Plan {
     pub loses_topic_ids: bool,
     /// `flush.messages=1` or `log.flush.before.ack`: a power cut takes nothing that was acknowledged
     pub flushes: bool,
+    /// A run that flushes has the first of those keys.
+    pub uses_flush_messages: bool,
     /// A start after a power cut adds `log.flush.before.ack`, and any other start removes it.
     pub adds_key_after_power_cut: bool,
     /// A broker that is marked as replaced gets its network back before the controller reads that mark.
@@ -104,7 +112,7 @@ pub struct Plan {
     pub delay: u64,
     /// `None`: disks and links are quick
     pub hardware: Option<Hardware>,
-    /// `None`: a change of roles ends at once
+    /// `None`: a change of roles and the sync of a follower end at once
     pub delays: Option<Delays>,
     pub producers: usize,
     /// `max.in.flight.requests.per.connection` of the idempotent producers without transactions
@@ -158,6 +166,7 @@ impl Plan {
             asks_epochs: rng.chance(25),
             loses_topic_ids: false,
             flushes: rng.chance(20),
+            uses_flush_messages: seed.is_multiple_of(4),
             adds_key_after_power_cut: false,
             returns_at_mark: false,
             forges_epochs: false,
@@ -294,7 +303,7 @@ impl Plan {
 
     /// `log.flush.before.ack`
     pub(super) fn syncs_first(&self) -> bool {
-        self.flushes && !self.seed.is_multiple_of(4)
+        self.flushes && !self.uses_flush_messages
     }
 
     /// With faults of all kinds, with accidents, or with slow machines.
@@ -302,9 +311,15 @@ impl Plan {
         if Rng::new(seed ^ ACCIDENT_SALT).chance(ACCIDENT_PERCENT) {
             return Self::with_accidents(seed);
         }
-        let plan = Self::without_accidents(seed);
+        let plan = Self::without_accidents(seed).with_random_syncs();
         let is_pipelined = Rng::new(seed ^ PIPELINING_SALT).chance(PIPELINING_PERCENT);
         if is_pipelined { plan.with_pipelining() } else { plan }
+    }
+
+    /// Gives half of the seeds `log.flush.before.ack`. The others keep what [`Self::calm`] has drawn.
+    pub(super) fn with_random_syncs(self) -> Self {
+        let is_selected = Rng::new(self.seed ^ SYNCS_SALT).chance(SYNCS_PERCENT);
+        if is_selected { self.with_syncs_before_ack() } else { self }
     }
 
     /// With faults of all kinds or with slow machines, and with one request of each producer in flight.

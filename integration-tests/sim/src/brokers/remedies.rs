@@ -53,6 +53,7 @@ impl World {
         if let (Habit::ElectsUncleanly, false, Some(node)) =
             (habit, self.is_healing, self.controller())
         {
+            self.facts.is_durable = false;
             self.facts.accidents.has_unclean_election = true;
             self.coverage.happened("operator asked for an unclean election");
             if let Some(process) = self.at(node) {

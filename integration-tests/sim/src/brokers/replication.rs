@@ -44,6 +44,8 @@ pub(super) struct Following {
     is_connected: bool,
     asked: BTreeSet<u64>,
     failures: u32,
+    /// The end of the fetcher's syncs is scheduled.
+    has_begun_sync: bool,
 }
 
 /// A fetch that waits for records.
@@ -76,6 +78,7 @@ impl World {
         let abilities =
             LeaderFeatures { compares_on_fetch: !self.plan.asks_epochs, knows_epochs: true };
         let backoff = Duration::from_millis(self.plan.limits.replica_fetch_backoff_ms);
+        let defers_syncs = self.plan.delays.is_some();
         let Some(process) = self.at(node) else { return };
         let life = process.life;
         for (_, following) in process.following.iter_mut().filter(|(id, _)| **id != leader) {
@@ -91,7 +94,11 @@ impl World {
             is_connected: false,
             asked: BTreeSet::new(),
             failures: 0,
+            has_begun_sync: false,
         });
+        if defers_syncs {
+            following.fetcher.defer_syncs();
+        }
         following.fetcher.follow(partition.clone(), epoch);
         if following.asked.is_empty() {
             self.schedule(self.now, Event::Fetch { node, life, leader });
@@ -126,7 +133,7 @@ impl World {
         let Some(following) = process.following.get_mut(&leader) else {
             return;
         };
-        if !following.asked.is_empty() {
+        if !following.asked.is_empty() || following.fetcher.is_syncing() {
             return;
         }
         if following.fetcher.is_empty() {
@@ -174,6 +181,36 @@ impl World {
         if let Some(following) = self.at(node).and_then(|p| p.following.get_mut(&leader)) {
             following.asked = asked;
         }
+    }
+
+    /// Schedules the end of the syncs for which fetchers have begun to wait.
+    pub(super) fn begin_syncs_of_fetchers(&mut self, node: usize) {
+        let Some(process) = self.at(node) else { return };
+        let life = process.life;
+        let mut leaders = Vec::new();
+        for (leader, following) in &mut process.following {
+            if following.fetcher.is_syncing() && !following.has_begun_sync {
+                following.has_begun_sync = true;
+                leaders.push(*leader);
+            }
+        }
+
+        for leader in leaders {
+            self.coverage.happened("follower waited for its sync");
+            let at = self.end_of_sync(node);
+            self.schedule(at, Event::FetcherSynced { node, life, leader });
+        }
+    }
+
+    pub(super) fn fetcher_has_synced(&mut self, node: usize, leader: BrokerId) {
+        let now_ms = self.now / MS;
+        let Some(process) = self.at(node) else { return };
+        let Some(following) = process.following.get_mut(&leader) else {
+            return;
+        };
+        following.has_begun_sync = false;
+        following.fetcher.end_syncs(&mut process.shard, now_ms);
+        self.fetch(node, leader);
     }
 
     /// Schedules the retry of a failed fetch after 10 ms, then after twice as long each time.

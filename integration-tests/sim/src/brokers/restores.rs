@@ -54,6 +54,7 @@ impl World {
                 facts.accidents.rewound.insert(partition.clone(), now.leader_epoch);
             }
         }
+        facts.is_durable = false;
         facts.accidents.is_zookeeper_replaced = true;
         facts.accidents.elections.clear();
         for (partition, state) in &copy.states {

@@ -179,6 +179,16 @@ pub const SCENARIOS: &[Scenario] = &[
         },
     },
     Scenario {
+        name: "all machines lose power while their brokers sync",
+        issues: &["durable-acks"],
+        prepare: |plan, _| *plan = plan.clone().with_power_cuts(),
+    },
+    Scenario {
+        name: "all machines lose power while their brokers sync, and one card dies",
+        issues: &["dead-card"],
+        prepare: |plan, _| *plan = plan.clone().with_dead_card(),
+    },
+    Scenario {
         name: "transactions, while brokers die",
         issues: &["KIP-98", "KIP-890", "KIP-664"],
         prepare: |plan, rng| {

@@ -44,6 +44,8 @@ impl Hardware {
 pub struct Delays {
     /// One step of a change of roles.
     pub role_step: u64,
+    /// One sync of a broker, also of a follower.
+    pub sync: u64,
 }
 
 /// The work that slow machines have not finished.
@@ -97,10 +99,14 @@ impl World {
 
     /// Returns the time at which a broker's disk finishes a sync that begins now.
     pub(super) fn end_of_sync(&mut self, node: usize) -> u64 {
-        if self.plan.hardware.is_none() {
+        if self.plan.hardware.is_none() && self.plan.delays.is_none() {
             return self.now + QUICK_SYNC;
         }
-        let takes = self.slow_hardware().map_or(QUICK_SYNC, |hardware| hardware.broker_sync);
+        let takes = match (self.slow_hardware(), self.plan.delays) {
+            (Some(hardware), _) => hardware.broker_sync,
+            (None, Some(delays)) if !self.is_healing => self.rng.next_u64() % delays.sync,
+            _ => QUICK_SYNC,
+        };
         self.backlog_of_hardware.disks.entry(node).or_default().arrival(self.now + takes)
     }
 }

@@ -135,7 +135,13 @@ pub(super) enum Event {
         node: usize,
         life: u64,
         partition: TopicPartition,
-        job: FlushJob,
+        job: Box<FlushJob>,
+    },
+    /// a disk has synced what a fetcher has appended
+    FetcherSynced {
+        node: usize,
+        life: u64,
+        leader: BrokerId,
     },
     Coordinator {
         node: usize,
@@ -215,6 +221,7 @@ impl Event {
             | Self::Scrub { node, life }
             | Self::Clean { node, life }
             | Self::Synced { node, life, .. }
+            | Self::FetcherSynced { node, life, .. }
             | Self::Coordinator { node, life, .. }
             | Self::CoordinatorLoaded { node, life, .. }
             | Self::Shares { node, life }
@@ -352,7 +359,7 @@ impl World {
             accidents: ClusterAccidents::default(),
             rotten: RottenSegments::new(),
             torn: Vec::new(),
-            facts: Facts::default(),
+            facts: Facts { is_durable: plan.syncs_first(), ..Facts::default() },
             model: Model::default(),
             coverage: Coverage::default(),
             fingerprint: Fingerprint::default(),
@@ -497,6 +504,7 @@ impl World {
             }
             Event::Clean { .. } => self.clean(node, life),
             Event::Synced { partition, job, .. } => self.disk_has_synced(node, &partition, &job),
+            Event::FetcherSynced { leader, .. } => self.fetcher_has_synced(node, leader),
             Event::Coordinator { which, .. } => self.coordinator_tick(node, which),
             Event::CoordinatorLoaded { which, partition, epoch, .. } => {
                 self.load(node, which, partition, epoch)

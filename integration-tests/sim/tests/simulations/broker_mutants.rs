@@ -501,6 +501,21 @@ fn late_renewal_refuses_requests() {
     is_found(Mutant::RefuseWhileInDoubt, "slow-machines", &["LeaseOutlastsLoad"]);
 }
 
+#[test]
+fn follower_fetches_before_its_sync() {
+    is_found(Mutant::FetchBeforeSync, "durable-acks", &["CommittedIsOnDisk"]);
+}
+
+#[test]
+fn follower_acknowledges_the_unsynced_records_of_its_former_role() {
+    is_found(Mutant::SyncOnlyAfterAppend, "durable-acks", &["CommittedIsOnDisk"]);
+}
+
+#[test]
+fn leader_commits_before_its_own_sync() {
+    is_found(Mutant::CommitBeforeOwnSync, "dead-card", &["CommittedIsOnDisk"]);
+}
+
 /// Bugs that no scenario of the simulator reaches. Each test leads one machine into the situation.
 mod directed {
     use broker_cluster::coordinator::Machine;

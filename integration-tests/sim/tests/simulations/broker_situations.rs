@@ -31,7 +31,7 @@ fn slowest_syncs_of_zookeeper_refuse_no_request() {
 fn faults_during_changes_of_roles_break_nothing() {
     let scenario = Scenario::find("KIP-101").expect("a scenario of this name");
     exercise(2, "change of roles took time", |seed| Plan {
-        delays: Some(Delays { role_step: 60 * MS }),
+        delays: Some(Delays { role_step: 60 * MS, sync: 5 * MS }),
         ..scenario.plan(seed)
     });
 }

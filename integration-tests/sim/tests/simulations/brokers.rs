@@ -75,6 +75,29 @@ fn key_for_syncs_that_comes_and_goes_breaks_nothing() {
     assert!(coverage.happened.contains_key("power cut took records"), "{coverage}");
 }
 
+/// The checks of records, offsets, transactions and share groups after a power cut.
+const DURABILITY_CHECKS: [&str; 6] = [
+    "CommittedIsOnDisk",
+    "LeaderHasAll",
+    "CommitsAreKept",
+    "TransactionsAreWhole",
+    "DecidedIsKept",
+    "AcknowledgedIsNotRedelivered",
+];
+
+#[test]
+fn cuts_of_all_machines_lose_nothing_that_was_committed() {
+    let events = ["power cut took records", "follower waited for its sync"];
+    exercise("durable-acks", 2, &events, &DURABILITY_CHECKS);
+}
+
+#[test]
+fn dead_card_loses_nothing_that_two_replicas_have_committed() {
+    let events = ["power cut took records", "card died next to another replica in sync"];
+    let checks = [&DURABILITY_CHECKS[..], &["CommittedSurvivesCuts"]].concat();
+    exercise("dead-card", 2, &events, &checks);
+}
+
 #[test]
 fn swapped_addresses_break_nothing() {
     let events = ["connection to another broker dropped", "request for another epoch sent again"];

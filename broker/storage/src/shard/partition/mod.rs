@@ -233,7 +233,8 @@ impl Partition {
     /// Commits the records that all possible members of the ISR have, unless it is smaller than min.insync.replicas. So no consumer
     /// reads a record that fewer replicas have, as since Kafka 3.7.
     pub(super) fn raise_high_watermark(&mut self) {
-        let mut to = self.local_end_offset();
+        let skips_sync = mutants::is_active(Mutant::CommitBeforeOwnSync);
+        let mut to = if skips_sync { self.log.log_end() } else { self.local_end_offset() };
         let min_isr = self.min_isr();
         let Role::Leader(leader) = &mut self.role else {
             return;

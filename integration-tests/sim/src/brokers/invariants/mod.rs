@@ -5,6 +5,7 @@ mod acknowledged_is_committed;
 mod acknowledged_is_not_redelivered;
 mod clients_continue;
 mod commits_are_kept;
+mod committed_is_durable;
 mod copy_is_kept;
 mod decided_is_kept;
 mod epochs_grow;
@@ -61,6 +62,8 @@ pub const INVARIANTS: &[(&str, Check)] = &[
     ("SameEpochSameRecord", same_epoch_same_record::check),
     ("AcknowledgedIsCommitted", acknowledged_is_committed::check),
     ("ReadIsCommitted", read_is_committed::check),
+    ("CommittedIsOnDisk", committed_is_durable::is_on_disk),
+    ("CommittedSurvivesCuts", committed_is_durable::survives_cuts),
     ("ClientsContinue", clients_continue::check),
     ("OverlapIsAnnounced", overlap_is_announced::check),
     ("WritesAreFenced", writes_are_fenced::check),

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 #![allow(clippy::disallowed_methods, reason = "files of simulated brokers")]
 
+mod durability;
 mod false_alarms;
 
 use std::assert_matches;

@@ -4,7 +4,7 @@
 use proto_security::secrets::hide_embedded;
 
 use super::broker::REPLICATION_RATES;
-use super::def::{Key, Kind, Update};
+use super::def::{Key, Kind, Update, VersionSpan};
 use super::group::{GroupOverrides, GroupSettings};
 use super::keys::{self, TopicKey};
 use super::settings::{Settings, Source, strip_listener_prefix};
@@ -132,6 +132,12 @@ pub fn describe_broker(settings: &Settings) -> Vec<DescribedKey> {
     }
     described.iter_mut().for_each(hide_embedded_secrets);
     described
+}
+
+/// Describes a key that only this broker has, for a client that asks for it by name. The list of all keys lacks it unless it is set.
+pub fn describe_own_default(settings: &Settings, name: &str) -> Option<DescribedKey> {
+    let key = keys::broker_key(name).filter(|key| key.internal && key.age == VersionSpan::Ours)?;
+    (!settings.is_set(name)).then(|| describe_key(settings, key))
 }
 
 /// Hides the secrets in values of the file. A backslash joins the next line to a value, and that line may have a password.

@@ -30,6 +30,7 @@ use proto_status::findings::damage::DirStatus;
 use proto_status::findings::forecast::Forecast;
 use proto_status::findings::problems;
 
+use super::checks::durability::SYNC_KEY;
 use super::checks::{differences, settings};
 
 const BROKER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -164,7 +165,7 @@ fn fetch_topic_configs(found: &DescribeConfigsResult) -> TopicSettings {
 async fn add_broker_settings(cluster: &Cluster, kafka: &mut Kafka) {
     let keys = settings::FACTORS.iter().map(|(key, ..)| *key).chain(differences::broker_keys());
     let counts = settings::PARTITION_COUNTS.map(|count| count.key);
-    let keys: Vec<&str> = keys.chain(counts).collect();
+    let keys: Vec<&str> = keys.chain(counts).chain([SYNC_KEY]).collect();
     for id in &kafka.answering_brokers() {
         let name = [id.to_string()];
         let results = cluster.describe_configs(Resource::Broker, &name, Keys::Only(&keys)).await;
@@ -173,6 +174,12 @@ async fn add_broker_settings(cluster: &Cluster, kafka: &mut Kafka) {
         let Some(result) = results.first().filter(|one| one.error_code == ErrorCode::NONE) else {
             continue;
         };
+
+        // Apache's broker lists an unknown key of its file without a value.
+        let key = result.configs.iter().find(|config| *config.name == *SYNC_KEY);
+        let syncs = key.and_then(|key| key.value.as_deref());
+        let syncs = syncs.map(|value| value.trim().eq_ignore_ascii_case("true"));
+        kafka.syncs_before_ack.insert(*id, syncs);
 
         let set = result.configs.iter().filter(|one| {
             // As in Apache's broker, `log.retention.hours` has the source "default" also if the file sets it.

@@ -350,6 +350,8 @@ pub struct Kafka {
     pub log_dirs: Vec<LogDir>,
     /// values that each broker runs with, by key; no entry for a broker that has not described them
     pub settings: BTreeMap<i32, BTreeMap<String, String>>,
+    /// `log.flush.before.ack` of each broker that has described its settings; `None`: it does not report that key
+    pub syncs_before_ack: BTreeMap<i32, Option<bool>>,
     /// registered brokers that take no connection from this machine
     pub unreachable: BTreeSet<i32>,
     /// registered brokers that take a connection and do not answer, each with the reason if the handshake or the login fails

@@ -74,6 +74,12 @@ rules! {
     PortTwice: Some("port-twice"), None;
     /// ZooKeeper has `forceSync=no`, so a power cut can lose acknowledged writes.
     NoSync: Some("no-sync"), None;
+    /// A broker has `log.flush.before.ack=false`, in its file or while it runs. So a power cut of all machines can lose records that
+    /// `acks=all` has acknowledged, except in topics with `flush.messages=1`. This is a note.
+    UnsyncedAcks: Some("unsynced-acks"), None;
+    /// A running broker has replicas, and does not report `log.flush.before.ack`. It is Apache's broker, or an earlier release. So a
+    /// power cut of all machines can lose acknowledged records of those partitions. This is a note.
+    ApacheReplica: Some("apache-replica"), None;
     /// A sync to disk takes more than 100 ms in the folder of ZooKeeper's transaction log. The doctor measures 50 syncs of an
     /// unnamed temporary file. It reports the second slowest sync. It skips a folder in which it has no permission to write.
     SlowSync: Some("fsync"), None;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_common::config::describe::{
-    DescribedKey, describe_broker, describe_cluster_default, describe_topic,
+    DescribedKey, describe_broker, describe_cluster_default, describe_own_default, describe_topic,
 };
 use broker_common::security::{Operation, ResourceType};
 use proto::kafka::messages::describe_configs::{
@@ -187,7 +187,11 @@ fn config_entries(
         BROKER if name.is_empty() => Ok(describe_cluster_default(&config.settings)),
         BROKER => {
             check_broker(call, name)?;
-            Ok(describe_broker(&config.settings))
+            let mut described = describe_broker(&config.settings);
+            let names =
+                unique_by(resource.configuration_keys.as_deref().unwrap_or_default(), |name| name);
+            described.extend(names.filter_map(|name| describe_own_default(&config.settings, name)));
+            Ok(described)
         }
         BROKER_LOGGER => {
             check_broker(call, name)?;

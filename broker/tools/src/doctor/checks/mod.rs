@@ -4,6 +4,7 @@ mod access;
 mod brokers;
 mod damage;
 pub(super) mod differences;
+pub(super) mod durability;
 mod forecast;
 pub(super) mod restart;
 pub(super) mod settings;
@@ -35,6 +36,8 @@ pub(super) const CHECKS: &[Check] = &[
     brokers::check_zookeeper_connect,
     brokers::check_single_server,
     brokers::check_unclean_election,
+    durability::check_unsynced_acks,
+    durability::check_apache_replicas,
     topics::check_brokers,
     settings::check_factors,
     settings::check_retention,

@@ -68,6 +68,17 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "groups lose the offsets",
     ),
     ("no-sync", |f| line(f, Kind::ZooKeeper, "forceSync", "no"), "a power cut loses them"),
+    (
+        "unsynced-acks",
+        |f| line(f, Kind::Broker, "log.flush.before.ack", "False"),
+        "before they are on disk",
+    ),
+    (
+        "unsynced-acks",
+        |f| kafka(f).syncs_before_ack = [(2, Some(false))].into(),
+        "before they are on disk",
+    ),
+    ("apache-replica", |f| kafka(f).syncs_before_ack = [(2, None)].into(), "is Apache's"),
     ("port-twice", |f| line(f, Kind::ZooKeeper, "clientPort", "2888"), "port 2888 is also"),
     (
         "port-twice",

@@ -14,7 +14,7 @@ use proto_status::doctor::facts::{
     Unanswered, Unreadable, Znode,
 };
 use proto_status::doctor::{checks, read_config_file};
-use proto_status::findings::{Finding, Rule};
+use proto_status::findings::{Finding, Level, Rule};
 
 use super::Brokers;
 use broken::{BROKEN, Break};
@@ -171,6 +171,7 @@ fn sound() -> Facts {
             brokers: brokers.collect::<BTreeMap<_, _>>(),
             topics: vec![topic("__consumer_offsets"), topic("test")],
             log_dirs: (1..=3).map(log_dir).collect(),
+            syncs_before_ack: (1..=3).map(|id| (id, Some(true))).collect(),
             ..Kafka::default()
         })),
     }
@@ -252,6 +253,25 @@ fn advice_for_a_third_replica_names_the_third_broker() {
     let found = run(&facts);
     let finding = found.iter().find(|one| one.sentence.contains("one loss stops")).unwrap();
     assert!(finding.command.starts_with("once three brokers run: "), "{finding:?}");
+}
+
+#[test]
+fn each_broker_that_can_lose_acknowledged_records_gets_one_note() {
+    let mut facts = sound();
+    line(&mut facts, Kind::Broker, "log.flush.before.ack", "false");
+    // Broker 2 has that file, and broker 4 has no replica.
+    kafka(&mut facts).syncs_before_ack =
+        [(1, Some(false)), (2, Some(false)), (3, None), (4, None)].into();
+
+    let found = run(&facts);
+    assert!(found.iter().all(|finding| finding.level == Level::Note), "{found:?}");
+    let places: Vec<_> = found.iter().map(|finding| (finding.rule, &*finding.about)).collect();
+    let expected = [
+        (Rule::UnsyncedAcks, "pi2"),
+        (Rule::UnsyncedAcks, "broker 1"),
+        (Rule::ApacheReplica, "broker 3"),
+    ];
+    assert_eq!(places, expected);
 }
 
 #[test]

@@ -46,6 +46,9 @@ pub use load::Load;
 /// The line of `server.properties` with which our broker serves the requests of Kafka 3.9 and no others.
 pub const AS_KAFKA_3_9: &str = "new.group.protocols.enable=false";
 
+/// The line with which only timestamps decide about retention, as in Apache Kafka. A test can then make records of any age.
+pub const RETENTION_BY_TIMESTAMPS: &str = "log.retention.from.arrival=false";
+
 /// A broker's folder, port and settings. One process at a time.
 #[derive(Debug)]
 pub struct BrokerConfig {

@@ -85,6 +85,11 @@ impl DiskLimit {
         self.size != LimitSize::Off
     }
 
+    /// Returns the age that a topic's records need before the limit deletes them, or 0 if the limit deletes none of them.
+    pub fn min_age_for(&self, topic: &str) -> i64 {
+        if self.is_on() && !self.exempts(topic) { self.min_age_ms } else { 0 }
+    }
+
     /// Whether the topic is internal or listed.
     pub fn exempts(&self, topic: &str) -> bool {
         topic.starts_with("__")

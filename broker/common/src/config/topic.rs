@@ -45,6 +45,8 @@ pub struct TopicConfig {
     pub min_cleanable_dirty_ratio: f64,
     pub min_compaction_lag_ms: i64,
     pub min_insync_replicas: i32,
+    /// The broker's `log.retention.from.arrival`. No key of topics overrides it.
+    pub retains_from_arrival: bool,
     pub retention_bytes: i64,
     pub retention_ms: i64,
     pub segment_bytes: i32,
@@ -150,6 +152,11 @@ impl Reader<'_> {
         Ok(self.value(name)? == Value::Bool(true))
     }
 
+    fn broker_bool(&self, name: &str) -> Result<bool, ConfigError> {
+        let value = keys::broker_key(name).map(|key| self.settings.value(key)).transpose()?;
+        Ok(value.flatten() == Some(Value::Bool(true)))
+    }
+
     fn text(&self, name: &str) -> Result<String, ConfigError> {
         Ok(self.value(name)?.to_string())
     }
@@ -196,6 +203,7 @@ impl TopicConfig {
             min_cleanable_dirty_ratio: r.double("min.cleanable.dirty.ratio")?,
             min_compaction_lag_ms: r.long("min.compaction.lag.ms")?,
             min_insync_replicas: r.int("min.insync.replicas")?,
+            retains_from_arrival: r.broker_bool("log.retention.from.arrival")?,
             retention_bytes: r.long("retention.bytes")?,
             retention_ms: r.long("retention.ms")?,
             segment_bytes: r.int("segment.bytes")?,

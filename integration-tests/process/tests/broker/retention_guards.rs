@@ -6,6 +6,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::{Duration, SystemTime};
 
 use harness::broker::{BrokerConfig, RawKafka, create_on, fetch};
 use harness::proc::{Finished, binary, run, shim, wait_until};
@@ -19,8 +20,11 @@ use proto::kafka::messages::delete_records::{
 use proto::records::{BatchBuilder, BatchOptions};
 use proto_runtime::process::clock::now_ms;
 
-pub(crate) const QUICK_RETENTION: [&str; 2] =
-    ["log.initial.task.delay.ms=0", "log.retention.check.interval.ms=20"];
+pub(crate) const QUICK_RETENTION: [&str; 3] = [
+    "log.initial.task.delay.ms=0",
+    "log.retention.check.interval.ms=20",
+    "log.retention.from.arrival=false",
+];
 
 const MONTH_MS: i64 = 30 * 24 * 3_600_000;
 const FOR_EVER: (&str, &str) = ("retention.ms", "-1");
@@ -86,7 +90,11 @@ fn has_offset(broker: &BrokerConfig, topic: &str, offset: i64) -> bool {
 
 /// Returns after retention has looked at all logs of broker 0.
 fn wait_for_retention(broker: &BrokerConfig) {
-    create(broker, "short", &[0], &[("retention.ms", "1")]);
+    wait_for_retention_with_controller(broker, broker);
+}
+
+fn wait_for_retention_with_controller(broker: &BrokerConfig, controller: &BrokerConfig) {
+    create(controller, "short", &[0], &[("retention.ms", "1")]);
     // the shards work at the same time, so one deletion may come before the end of its pass
     for _ in 0..3 {
         let offset = append(broker, "short", MONTH_MS);
@@ -277,4 +285,86 @@ fn clock_that_is_ahead_deletes_nothing_while_running_or_after_a_start() {
     wait_for_retention(&broker);
     assert!(has_offset(&broker, "t", 0));
     assert!(process.log().contains("correct the clocks of ZooKeeper's machines"));
+}
+
+/// The lines of [`QUICK_RETENTION`], with the default rule.
+const FROM_ARRIVAL: [&str; 2] = [QUICK_RETENTION[0], QUICK_RETENTION[1]];
+
+fn first_segment(broker: &BrokerConfig, topic: &str) -> std::path::PathBuf {
+    broker.log_dir().join(format!("{topic}-0/00000000000000000000.log"))
+}
+
+#[test]
+fn record_with_an_old_timestamp_stays_for_its_retention_after_its_arrival() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let connect = server.connect_string();
+    let broker = BrokerConfig::new(&dir.path().join("kafka"), 0, &connect, &FROM_ARRIVAL);
+    let mut process = broker.start();
+    let hour = ("retention.ms", "3600000");
+    for (topic, configs) in [("default", &[][..]), ("own", &[hour]), ("earlier", &[hour])] {
+        create(&broker, topic, &[0], configs);
+        append(&broker, topic, MONTH_MS);
+    }
+    wait_for_retention(&broker);
+    assert!(process.stop().success());
+
+    let earlier = fs::File::open(first_segment(&broker, "earlier")).unwrap();
+    earlier.set_modified(SystemTime::now() - Duration::from_mins(61)).unwrap();
+    let _process = broker.start();
+    wait_until("the end of the hour", || !has_offset(&broker, "earlier", 0));
+    wait_for_retention(&broker);
+    assert!(has_offset(&broker, "default", 0) && has_offset(&broker, "own", 0));
+
+    for (topic, limit) in [("default", "retention.bytes=0"), ("own", "retention.ms=1")] {
+        let server = broker.bootstrap();
+        alter(&format!("--bootstrap-server {server} --topic {topic} --add-config {limit}"))
+            .success();
+        wait_until(limit, || !has_offset(&broker, topic, 0));
+    }
+}
+
+#[test]
+fn follower_that_catches_up_keeps_a_record_with_an_old_timestamp() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let connect = server.connect_string();
+    let [follower, leader] = [0, 1]
+        .map(|id| BrokerConfig::new(&dir.path().join(id.to_string()), id, &connect, &FROM_ARRIVAL));
+    let _leader = leader.start();
+    let mut process = follower.start();
+    create(&leader, "t", &[1, 0], &[]);
+    wait_until("the follower's log", || first_segment(&follower, "t").exists());
+    assert!(process.stop().success());
+    append(&leader, "t", MONTH_MS);
+
+    let _process = follower.start();
+    let is_copied = || first_segment(&follower, "t").metadata().is_ok_and(|file| file.len() > 0);
+    wait_until("the copy", is_copied);
+    // Retention deletes only committed records.
+    wait_until("a follower that serves the record", || {
+        let mut request = fetch("t", 0);
+        request.max_wait_ms = 0;
+        let answer = RawKafka::connect(follower.addr()).unwrap().call(11, &request).unwrap();
+        answer.responses[0].partitions[0].high_watermark == 1
+    });
+    wait_for_retention_with_controller(&follower, &leader);
+    assert!(is_copied());
+}
+
+#[test]
+fn segment_ends_although_its_old_timestamps_do_not_advance() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let broker = BrokerConfig::new(&dir.path().join("kafka"), 0, &server.connect_string(), &[]);
+    let _process = broker.start();
+    create(&broker, "t", &[0], &[("segment.ms", "50")]);
+    let mut age_ms = MONTH_MS;
+    wait_until("a second segment", || {
+        // Each timestamp is earlier than the last, so the timestamps end no segment.
+        age_ms += 3_600_000;
+        let offset = append(&broker, "t", age_ms);
+        offset > 0
+            && first_segment(&broker, "t").with_file_name(format!("{offset:020}.log")).exists()
+    });
 }

@@ -390,6 +390,7 @@ fn broker_explains_groups_and_segments_also_while_its_history_cannot_be_written(
         &metrics,
         "metrics.http.host=127.0.0.1",
         "group.min.session.timeout.ms=500",
+        harness::broker::RETENTION_BY_TIMESTAMPS,
         "log.retention.check.interval.ms=200",
         "log.initial.task.delay.ms=0",
     ];

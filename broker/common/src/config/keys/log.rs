@@ -88,6 +88,8 @@ pub(super) const KEYS: &[Key] = &[
         "Size of a partition from which old segments are deleted; -1: no limit.").deleting(&[Records]),
     key("log.retention.check.interval.ms", Long, Some("300000"), AtLeast(1), Medium, ReadOnly, Both, Effective,
         "How often retention looks for segments to delete."),
+    key("log.retention.from.arrival", Bool, Some("true"), Any, Medium, ReadOnly, Ours, Effective,
+        "A record also stays for its retention time after it has arrived on this broker. With `false`, only its timestamp counts, as in Apache Kafka.").internal().deleting(&[Records]),
     key("log.retention.hours", Int, Some("168"), Any, High, ReadOnly, Both, Effective,
         "Age in hours from which segments are deleted, below log.retention.minutes and log.retention.ms.").deleting(&[Records]),
     key("log.retention.minutes", Int, None, Any, High, ReadOnly, Both, Effective,

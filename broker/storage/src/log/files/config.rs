@@ -25,6 +25,9 @@ pub struct LogConfig {
     pub flush_ms: i64,
     pub retention_bytes: i64,
     pub retention_ms: i64,
+    /// `retention_ms` also counts from the time of a segment's file. That needs the file system's clock, so a log with a simulated
+    /// clock leaves it off.
+    pub retains_from_arrival: bool,
     pub max_message_bytes: usize,
     pub index_interval_bytes: u64,
     pub file_delete_delay_ms: i64,
@@ -80,6 +83,7 @@ impl Default for LogConfig {
             flush_ms: i64::MAX,
             retention_bytes: -1,
             retention_ms: WEEK_MS,
+            retains_from_arrival: false,
             max_message_bytes: (1 << 20) + 12,
             index_interval_bytes: 4096,
             file_delete_delay_ms: 60_000,
@@ -135,6 +139,7 @@ impl LogConfig {
             flush_ms: topic.flush_ms,
             retention_bytes: topic.retention_bytes,
             retention_ms: topic.retention_ms,
+            retains_from_arrival: topic.retains_from_arrival,
             max_message_bytes: topic.max_message_bytes as usize,
             index_interval_bytes: topic.index_interval_bytes as u64,
             file_delete_delay_ms: topic.file_delete_delay_ms,
@@ -186,6 +191,12 @@ impl LogConfig {
             timestamp_after_max_ms: self.timestamp_after_max_ms,
             decompressed_max: self.decompressed_max,
         }
+    }
+
+    /// Whether only its arrival keeps a batch with this timestamp from retention.
+    pub(in crate::log) fn is_kept_by_arrival(&self, timestamp: i64, now_ms: i64) -> bool {
+        let has_expired = (0..now_ms.saturating_sub(timestamp)).contains(&self.retention_ms);
+        self.retains_from_arrival && self.delete && has_expired
     }
 
     /// Maximum age of a segment before it is rolled.

@@ -1,9 +1,15 @@
 //! Chooses the old segments to delete: by the log's start, by size and by time. Mirrors `deleteOldSegments` of Java's `UnifiedLog`.
+//!
+//! Java takes the age of a segment only from its timestamps, so it deletes imported records at once. Here the segment's last
+//! append must be as old too. The time of the data file shows that, also after a restart, a compaction or a repair.
 
 use broker_common::clock::AgeClock;
 
 use crate::log::files::error::LogError;
 use crate::log::partition_log::Log;
+
+/// An arrival that is this much later than the newest timestamp is named as the reason why a segment stays.
+const MIN_REPORTED_DELAY_MS: i64 = 60_000;
 
 /// Limit beyond which segments are deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,6 +35,10 @@ pub(in crate::log) enum Kept {
     Unlimited,
     Young {
         newest_ms: i64,
+    },
+    /// Its last append is young, and is later than its timestamps.
+    Arrived {
+        arrival_ms: i64,
     },
 }
 
@@ -106,9 +116,22 @@ fn is_beyond_limit(
         Limit::Bytes(max) => size - log.state().segments[i].size() >= max,
         Limit::Age(ms) => {
             let newest_ms = log.newest_ms(i)?;
-            clock.stored_age_ms(newest_ms, log.stored_at_ms(i, clock.mono_ms())) > ms
+            let stored_at_ms = log.stored_at_ms(i, clock.mono_ms());
+            clock.stored_age_ms(newest_ms, stored_at_ms) > ms
+                && (!log.config().retains_from_arrival
+                    || time_since_arrival(log, i, stored_at_ms, clock) > ms)
         }
     })
+}
+
+/// Returns the time that has at least passed since the last append to segment `i`.
+fn time_since_arrival(log: &Log, i: usize, stored_at_ms: i64, clock: &AgeClock) -> i64 {
+    // The running time also counts if the file's time is unknown, or lies in the future.
+    let running_ms = clock.mono_ms().saturating_sub(stored_at_ms);
+    match log.state().segments[i].modified_ms() {
+        0 => running_ms,
+        arrival_ms => clock.age_ms(arrival_ms).max(running_ms),
+    }
 }
 
 /// Judges the oldest segment by the rules of [`delete_old_segments`].
@@ -129,6 +152,12 @@ pub(in crate::log) fn retention_reason(log: &mut Log, clock: &AgeClock) -> Resul
         Kept::Unlimited
     } else {
         let newest_ms = log.newest_ms(0)?;
-        Kept::Young { newest_ms }
+        let arrival_ms = log.state().segments[0].modified_ms();
+        let is_late = arrival_ms.saturating_sub(newest_ms) > MIN_REPORTED_DELAY_MS;
+        if log.config().retains_from_arrival && is_late {
+            Kept::Arrived { arrival_ms }
+        } else {
+            Kept::Young { newest_ms }
+        }
     })
 }

@@ -103,6 +103,18 @@ pub fn explain_kept(log: &mut Log, clock: &AgeClock) -> Result<String, LogError>
         ),
         Kept::Policy => "cleanup.policy does not contain delete, so retention.ms and retention.bytes do not apply".to_owned(),
         Kept::Unlimited => format!("retention.ms sets no limit, and {by_size}"),
+        Kept::Arrived { arrival_ms } => {
+            let arrival = text::format_time(arrival_ms);
+            let limit = retention_ms(config.retention_ms);
+            let due = clock.correct(arrival_ms).saturating_add(config.retention_ms);
+            match clock.describe_doubt().filter(|_| due < now_ms) {
+                Some(doubt) => format!("its last record arrived at {arrival}, which is older than {limit}, but {doubt}"),
+                None => format!(
+                    "{by_size}, and its last record arrived at {arrival}, so {limit} keeps it until {}",
+                    text::format_time(due)
+                ),
+            }
+        }
         Kept::Young { newest_ms } => {
             let limit = retention_ms(config.retention_ms);
             let corrected_ms = clock.correct(newest_ms);

@@ -8,7 +8,8 @@
 //! - The log keeps its leader epochs back to the shared start, so that it finds a follower's diverged records below its own
 //!   start. If it has no such epochs, a follower outside the ISR with only older records begins again at the leader's start, if
 //!   it has records beyond that start.
-//! - A follower that catches up gives each file the time of its newest record. So copied records keep their age after a restart.
+//! - A follower that catches up sets the time of each file back. So `log.dir.limit.min.age.ms` does not protect old records
+//!   again after their copying, even after a restart.
 
 use std::fs::File;
 use std::io;
@@ -25,9 +26,9 @@ use crate::log::files::markers::{self, Marker};
 use crate::log::segment::{Segment, file_name};
 use crate::log::state::cut::Prepared;
 
-/// Sets the time of a segment's file back to that of its newest record.
-fn backdate(segment: &mut Segment) -> io::Result<()> {
-    let newest_ms = segment.largest_timestamp(Disk::Wait)?;
+/// Sets the time of a segment's file back to that of its newest record, but not before `earliest_ms`.
+fn backdate(segment: &mut Segment, earliest_ms: i64) -> io::Result<()> {
+    let newest_ms = segment.largest_timestamp(Disk::Wait)?.max(earliest_ms);
     if newest_ms < segment.modified_ms() {
         segment.set_modified(newest_ms)?;
     }
@@ -95,18 +96,26 @@ impl Log {
     }
 
     /// Notes that this follower has fetched the records from `first` on to catch up. Their files are new, but they are not. So
-    /// the files get the time of their newest record, which outlasts a restart.
+    /// the files get the time of their newest record, which outlasts a restart. `min_age_ms` is the age that the limit of the
+    /// disk guarantees to this log.
     ///
     /// The first segment of a catch-up would hold back all later ones, so it counts as a whole.
-    pub(crate) fn note_catch_up(&mut self, first: i64) {
+    pub(crate) fn note_catch_up(&mut self, first: i64, min_age_ms: i64, now_ms: i64) {
         // The limit spares compacted logs, and their files' times decide about old tombstones.
         if self.state.config.compact {
             return;
         }
 
+        // Retention takes the arrival from the same time, so that goes back only as far as the limit needs it.
+        let earliest_ms = match (self.state.config.retains_from_arrival, min_age_ms) {
+            (true, 0) => return,
+            (true, _) => now_ms.saturating_sub(min_age_ms),
+            (false, _) => i64::MIN,
+        };
+
         let first = self.state.segments.index_of(first).unwrap_or(0);
         for segment in self.state.segments.range_mut(first..) {
-            if let Err(e) = backdate(segment) {
+            if let Err(e) = backdate(segment, earliest_ms) {
                 tracing::debug!("[{}] Copied records count as new: {e}", self.state.name);
             }
         }

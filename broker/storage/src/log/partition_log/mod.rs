@@ -334,12 +334,15 @@ impl Log {
         let max_index = self.state.config.segment_index_bytes;
         let max_ms = self.state.config.max_segment_ms();
         let jitter = self.roll_jitter_ms(self.state.segments.active().base_offset);
+        // Each append renews the arrival of its whole segment. So a segment also has to end if the timestamps stand still.
+        let uses_clock = self.state.config.is_kept_by_arrival(max_timestamp, now_ms);
 
         let active = self.state.segments.active_mut();
         let has_batches = active.size() > 0;
         let is_full = has_batches && active.size() + size as u64 > max_bytes;
         let is_old = has_batches
-            && active.age_for_roll(now_ms, max_timestamp)? > max_ms.saturating_sub(jitter);
+            && active.age_for_roll(now_ms, max_timestamp, uses_clock)?
+                > max_ms.saturating_sub(jitter);
         if is_full || is_old || active.is_index_full(max_index) || !active.can_hold(last_offset) {
             self.roll(first_offset, now_ms)?;
         }

@@ -274,16 +274,24 @@ impl Segment {
         }
     }
 
-    /// Age of this segment when a batch with this timestamp arrives.
-    pub(super) fn age_for_roll(&mut self, now_ms: i64, timestamp: i64) -> io::Result<i64> {
+    /// Age of this segment when a batch with this timestamp arrives. With `uses_clock`, it is at least the time since its opening.
+    pub(super) fn age_for_roll(
+        &mut self,
+        now_ms: i64,
+        timestamp: i64,
+        uses_clock: bool,
+    ) -> io::Result<i64> {
         if self.rolling_timestamp.is_none() && self.log.len() > 0 {
             let first = Scanner::new(&mut self.log, 0, Disk::Wait)
                 .next_header_past_damage(self.base_offset)?;
             self.rolling_timestamp = first.map(|(_, h)| h.max_timestamp);
         }
+
+        let open_ms = now_ms - self.created_ms;
         Ok(match self.rolling_timestamp {
-            Some(first) if first >= 0 => timestamp.saturating_sub(first),
-            _ => now_ms - self.created_ms,
+            Some(first @ 0..) if uses_clock => timestamp.saturating_sub(first).max(open_ms),
+            Some(first @ 0..) => timestamp.saturating_sub(first),
+            _ => open_ms,
         })
     }
 

@@ -431,7 +431,8 @@ impl Partition {
         }
         // Records that were committed before they arrived show that this replica is catching up.
         if first < end.min(high_watermark) {
-            self.log.note_catch_up(first);
+            let min_age_ms = self.context.limiter.rules.load().min_age_for(&self.name.topic);
+            self.log.note_catch_up(first, min_age_ms, now_ms);
         }
 
         if mutants::is_active(Mutant::FullFollowerLearnsNothing) && !self.has_room() {

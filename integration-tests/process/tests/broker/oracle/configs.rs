@@ -38,6 +38,7 @@ const OWN: &[&str] = &[
     "log.dir.min.free.bytes",
     "log.flush.before.ack",
     "log.flush.gather.ms",
+    "log.retention.from.arrival",
     "log.scrub.bytes.per.second",
     "log.scrub.interval.ms",
     "log.set.aside.bytes",

@@ -23,7 +23,9 @@ use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 
-use harness::broker::{AS_KAFKA_3_9, BrokerConfig, RawKafka, asked, metadata};
+use harness::broker::{
+    AS_KAFKA_3_9, BrokerConfig, RETENTION_BY_TIMESTAMPS, RawKafka, asked, metadata,
+};
 use harness::peers::{Java, JavaBroker, recorded};
 use harness::proc::wait_until;
 use harness::zk::ZkConfig;
@@ -248,7 +250,7 @@ fn the_same_requests_get_the_same_answers() {
     let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
     let connect = |chroot| format!("{}{chroot}", zookeeper.connect_string());
     let settings = [SETTINGS, &limits::SETTINGS].concat();
-    let own = [&settings[..], &[AS_KAFKA_3_9]].concat();
+    let own = [&settings[..], &[AS_KAFKA_3_9, RETENTION_BY_TIMESTAMPS]].concat();
     let ours = BrokerConfig::new(&dir.path().join("ours"), 0, &connect("/ours"), &own);
     let _ours = ours.start();
     let (broker, folder) = (OnceCell::new(), dir.path().join("theirs"));

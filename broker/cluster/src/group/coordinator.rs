@@ -21,6 +21,7 @@ use super::effect::{
     Now, Producer, Record, Reply, SyncReply, SyncRequest, Token,
 };
 use super::ended_txns::Ends;
+use super::idle;
 use super::load::Loading;
 use super::records;
 use super::state::{Group, Membership};
@@ -410,8 +411,12 @@ impl GroupCoordinator {
         self.ctx.timers.set(self.ctx.now.mono_ms + interval, Timer::Retention);
 
         let clock = (self.ctx.ages)(self.ctx.now.wall_ms);
+        let spared = idle::choose_spared(self.groups.values(), &self.ctx, &clock);
         self.forget_offsets(true, |group, ctx| {
-            let expired = group.expired_offsets(ctx, &clock);
+            let mut expired = group.expired_offsets(ctx, &clock);
+            if spared.contains(&group.id) {
+                expired.retain(|at| group.offsets.has_own_retention(at));
+            }
             for at in &expired {
                 let message = format!("the offset of {}-{} expired", at.topic, at.partition);
                 ctx.log(&group.id, message);

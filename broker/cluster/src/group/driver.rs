@@ -18,6 +18,9 @@ use crate::coordinator::Machine;
 use crate::coordinator::runtime::Coordinator;
 use crate::coordinator::storage::ShardLog;
 
+/// Offsets that a broker keeps beyond the default of `offsets.retention.minutes`. A group with one offset needs about 1 KB.
+const MAX_IDLE_OFFSETS: usize = 50_000;
+
 /// The coordinator of a broker with these logs. Within a tokio runtime, which it keeps using.
 pub fn start(config: &KafkaConfig, shards: Shards, metrics: Arc<Metrics>) -> Arc<Groups> {
     let compression = u8::try_from(config.offsets_topic_compression_codec)
@@ -25,6 +28,7 @@ pub fn start(config: &KafkaConfig, shards: Shards, metrics: Arc<Metrics>) -> Arc
         .and_then(|id| Compression::from_id(id).ok())
         .unwrap_or(Compression::None);
     let millis = |n: i32| u64::try_from(n).unwrap_or(0);
+    let has_retention = config.settings.is_set("offsets.retention.minutes");
     let limits = Config {
         group_min_session_timeout_ms: config.group_min_session_timeout_ms,
         group_max_session_timeout_ms: config.group_max_session_timeout_ms,
@@ -32,6 +36,7 @@ pub fn start(config: &KafkaConfig, shards: Shards, metrics: Arc<Metrics>) -> Arc
         group_initial_rebalance_delay_ms: millis(config.group_initial_rebalance_delay_ms),
         offset_metadata_max_bytes: usize::try_from(config.offset_metadata_max_bytes).unwrap_or(0),
         offsets_retention_ms: i64::from(config.offsets_retention_minutes) * 60_000,
+        max_idle_offsets: if has_retention { 0 } else { MAX_IDLE_OFFSETS },
         offsets_retention_check_interval_ms: u64::try_from(
             config.offsets_retention_check_interval_ms,
         )

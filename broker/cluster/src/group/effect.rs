@@ -24,6 +24,8 @@ pub struct Config {
     /// longest metadata of a commit, in characters
     pub offset_metadata_max_bytes: usize,
     pub offsets_retention_ms: i64,
+    /// This many offsets stay although their retention is over. No key sets it.
+    pub max_idle_offsets: usize,
     pub offsets_retention_check_interval_ms: u64,
     /// A group without members and offsets stays until the next check of the retention, as on Kafka 4.
     pub keeps_unused_groups: bool,
@@ -45,6 +47,7 @@ impl Default for Config {
             group_initial_rebalance_delay_ms: 3_000,
             offset_metadata_max_bytes: 4096,
             offsets_retention_ms: 7 * 24 * 3_600_000,
+            max_idle_offsets: 0,
             offsets_retention_check_interval_ms: 600_000,
             keeps_unused_groups: false,
             group_consumer_max_size: i32::MAX as usize,

@@ -11,6 +11,7 @@
 //! | `classic/` | members of the classic protocol |
 //! | `server_assigned/` | members of Kafka 4's consumer groups and share groups |
 //! | `offsets`, `commit` | committed offsets; commits, answers and expiry |
+//! | `idle` | the offsets that stay beyond their retention |
 //! | `share_store` | the states of share groups, as committed offsets |
 //! | `deleted_topics` | the offsets of a deleted topic that may return |
 //! | `ended_txns` | the last transactions that ended |
@@ -35,6 +36,7 @@ mod deleted_topics;
 pub mod driver;
 pub mod effect;
 mod ended_txns;
+mod idle;
 mod load;
 mod offsets;
 pub mod progress;

@@ -44,6 +44,11 @@ impl Offsets {
         self.is_pending(at) || self.transactional.values().any(|t| t.contains_key(at))
     }
 
+    /// Whether the client has chosen the retention of this offset, as versions 2 to 4 of `OffsetCommit` can.
+    pub(super) fn has_own_retention(&self, at: &TopicPartition) -> bool {
+        self.committed.get(at).is_some_and(|entry| entry.value.expire_timestamp.is_some())
+    }
+
     pub(super) fn is_pending(&self, at: &TopicPartition) -> bool {
         self.pending.values().any(|p| p.offsets.contains_key(at))
     }

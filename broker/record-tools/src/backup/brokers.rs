@@ -40,6 +40,8 @@ const MAX_FETCH_VERSION: i16 = 12;
 const TOPIC_CONFIG: i8 = 1;
 /// Sources of a key that is stored in ZooKeeper, for one broker or for all.
 const DYNAMIC_BROKER_CONFIGS: [i8; 2] = [2, 3];
+/// Source of a key that is not set.
+const DEFAULT_CONFIG: i8 = 5;
 
 pub(super) fn is_stored_for_brokers(config: &DescribeConfigsResourceResult) -> bool {
     DYNAMIC_BROKER_CONFIGS.contains(&config.config_source)
@@ -428,6 +430,14 @@ impl Brokers {
     pub(super) async fn fetch_broker_config(&mut self, id: i32, key: &str) -> Option<Str> {
         let configs = describe_config(&self.cluster, Resource::Broker, &id.to_string()).await;
         configs.ok()?.into_iter().find(|config| config.name == key)?.value
+    }
+
+    /// Returns the value of a broker's key, unless that is the default.
+    pub(super) async fn fetch_chosen_config(&mut self, id: i32, key: &str) -> Option<Str> {
+        let configs = describe_config(&self.cluster, Resource::Broker, &id.to_string()).await;
+        let config = configs.ok()?.into_iter().find(|config| config.name == key)?;
+        let is_default = config.is_default || config.config_source == DEFAULT_CONFIG;
+        if is_default { None } else { config.value }
     }
 
     /// Returns each group, and whether it is a share group.

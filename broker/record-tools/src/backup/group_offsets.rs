@@ -255,8 +255,15 @@ fn describe_expiring(backup: &Backup, mut oldest_commits: BTreeMap<&str, i64>) -
 
     let enough = age_minutes(*oldest_commits.values().min()?) + limit;
     let groups = Vec::from_iter(oldest_commits.keys().map(|group| format!("{group:?}"))).join(", ");
-    Some(format!(
-        "The group(s) {groups} may lose their offsets soon after the start, because the brokers keep them for {limit} minutes. \
-         To keep them, start the brokers with {RETENTION_KEY}={enough}"
-    ))
+    Some(match saved {
+        Some(_) => format!(
+            "The group(s) {groups} may lose their offsets soon after the start, because the brokers keep them for {limit} minutes. \
+             To keep them, start the brokers with {RETENTION_KEY}={enough}"
+        ),
+        // With that key, our brokers would begin to delete offsets.
+        None => format!(
+            "The group(s) {groups} may lose their offsets on Apache's brokers, which keep them for {limit} minutes. \
+             Only on those, set {RETENTION_KEY}={enough}"
+        ),
+    })
 }

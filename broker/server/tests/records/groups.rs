@@ -291,12 +291,24 @@ async fn role_that_the_metadata_lacks_needs_the_lease() {
 /// Of half an hour and of two hours ago, while one hour is kept.
 #[tokio::test]
 async fn offsets_are_kept_as_long_as_configured() {
+    assert_expires_only_second("offsets.retention.minutes=60", [("young", 30), ("old", 120)]).await;
+}
+
+#[tokio::test]
+async fn idle_group_keeps_its_offsets_unless_a_tool_has_generated_it() {
+    const MONTH_MINUTES: i64 = 30 * 24 * 60;
+    let groups = [("billing", MONTH_MINUTES), ("console-consumer-5", MONTH_MINUTES)];
+    assert_expires_only_second("", groups).await;
+}
+
+/// Commits an offset for each group, with an age in minutes.
+async fn assert_expires_only_second(line: &str, commits: [(&str, i64); 2]) {
     let interval = "offsets.retention.check.interval.ms=10";
-    let server = start_with(&format!("offsets.retention.minutes=60\n{interval}"));
+    let server = start_with(&format!("{line}\n{interval}"));
     let groups = coordinator(&server, true).await;
     lead(&server, &groups, 3).await;
     let mut client = server.client().await;
-    for (group, minutes) in [("young", 30), ("old", 120)] {
+    for (group, minutes) in commits {
         let request = OffsetCommitRequest {
             group_id: group.into(),
             generation_id_or_member_epoch: -1,
@@ -315,6 +327,6 @@ async fn offsets_are_kept_as_long_as_configured() {
         assert_eq!(answer.topics[0].partitions[0].error_code, ErrorCode::NONE);
     }
     let offset = async |group| fetch_of(&mut server.client().await, group).await.1;
-    wait_until(async || offset("old").await == -1).await;
-    assert_eq!(offset("young").await, 5);
+    wait_until(async || offset(commits[1].0).await == -1).await;
+    assert_eq!(offset(commits[0].0).await, 5);
 }

@@ -49,3 +49,35 @@ fn a_refused_commit_makes_no_group() {
     assert_eq!(w.commit("", -1, 1), ErrorCode::NONE);
     assert_eq!(w.coordinator.list(&[]).1.len(), 1);
 }
+
+#[test]
+fn longest_idle_groups_lose_their_offsets_above_the_limit() {
+    const DAY_MS: u64 = 24 * 3_600_000;
+    let mut w = World::new(Config { max_idle_offsets: 2, ..Config::default() });
+    let has_offset =
+        |w: &World, group| !w.coordinator.fetch_offsets(group, None, false).unwrap().is_empty();
+    let groups = ["first", "second", "third", "console-consumer-7", "own-retention"];
+    for group in groups {
+        let value = CommittedOffset {
+            commit_timestamp: w.now.wall_ms,
+            expire_timestamp: (group == "own-retention").then_some(w.now.wall_ms + DAY_MS as i64),
+            ..CommittedOffset::from_offset(5)
+        };
+        let request = CommitRequest {
+            group_id: group.into(),
+            generation: -1,
+            member: Identity::default(),
+            producer: None,
+            offsets: vec![(TopicPartition::new("t", 0), value)],
+        };
+        let token = w.token();
+        w.coordinator.commit(w.now, token, request);
+        w.settle();
+        w.wait(3_600_000);
+    }
+
+    w.wait(6 * DAY_MS);
+    assert_eq!(groups.map(|group| has_offset(&w, group)), [true, true, true, true, false]);
+    w.wait(30 * DAY_MS);
+    assert_eq!(groups.map(|group| has_offset(&w, group)), [false, true, true, false, false]);
+}

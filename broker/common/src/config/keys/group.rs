@@ -92,7 +92,7 @@ pub(super) const KEYS: &[Key] = &[
     key("offsets.retention.check.interval.ms", Long, Some("600000"), AtLeast(1), High, ReadOnly, Both, Effective,
         "How often committed offsets are checked for expiry."),
     key("offsets.retention.minutes", Int, Some("10080"), AtLeast(1), High, ReadOnly, Both, Effective,
-        "Time after which the offsets of an empty group expire.").deleting(&[GroupOffsets]),
+        "Time after which the offsets of an empty group expire. Without this key, [most offsets stay longer](groups.md#offsets).").deleting(&[GroupOffsets]),
     key("offsets.topic.compression.codec", Int, Some("0"), Any, High, ReadOnly, Both, Effective,
         "Codec of the offsets topic: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd."),
     key("offsets.topic.num.partitions", Int, Some("50"), AtLeast(1), High, ReadOnly, Both, Effective,

@@ -213,7 +213,7 @@ async fn run_pass(
 
     if let Some(broker) = metadata.brokers.first() {
         let key = group_offsets::RETENTION_KEY;
-        let value = brokers.fetch_broker_config(broker.node_id, key).await;
+        let value = brokers.fetch_chosen_config(broker.node_id, key).await;
         details.defaults.extend(value.map(|value| (key.to_owned(), value.to_string())));
     }
 

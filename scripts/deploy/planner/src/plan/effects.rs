@@ -270,7 +270,11 @@ impl<'a> Layout<'a> {
 
 /// Whether a limit may keep less after the change. A limit without a value depends on the disk, so it may be any number.
 fn is_tightened(key: &Key, former: &Settings, changed: &Settings) -> bool {
-    let read = |settings: &Settings| settings.get(key.name).or(key.default)?.parse::<i64>().ok();
+    let read = |settings: &Settings| match settings.get(key.name) {
+        // Without this key, offsets stay.
+        None if key.name == "offsets.retention.minutes" => Some(i64::MAX),
+        text => text.or(key.default)?.parse::<i64>().ok(),
+    };
     match (read(former), read(changed)) {
         (Some(former), Some(changed)) if key.name == BROKER_MIN_FREE => changed > former,
         (Some(former), Some(changed)) => changed < former,

@@ -83,7 +83,7 @@ fn tighter_limit_on_other_data_needs_consent_if_a_broker_has_such_data() {
         ("log.set.aside.ms=14", true),
         ("log.dir.min.free.bytes=99000000000", true),
         ("offsets.retention.minutes=30", true),
-        ("offsets.retention.minutes=99999", false),
+        ("offsets.retention.minutes=99999", true),
     ] {
         let mut machines = machines_with_records("");
         assert!(plan(&machines, &command(changes)).is_ok(), "{changes}");

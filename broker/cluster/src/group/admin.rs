@@ -93,6 +93,12 @@ impl GroupCoordinator {
         for deleted in self.deleted_during_load.values_mut() {
             deleted.extend(gone.iter().cloned());
         }
+
+        let topics = HashSet::<_>::from_iter(gone.iter().map(|at| &at.topic));
+        for group in self.groups.values_mut().filter_map(Group::classic_mut) {
+            topics.iter().for_each(|topic| group.mark_deleted(topic));
+        }
+
         let removes_unused = !self.ctx.config.keeps_unused_groups;
         self.forget_offsets(removes_unused, |group, _| group.offsets.committed_among(gone));
 

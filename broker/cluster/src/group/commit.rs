@@ -54,6 +54,13 @@ impl Group {
             .map(|(offset, _)| offset)
             .collect();
 
+        if request.generation >= 0
+            && let Some(group) = self.classic_mut()
+            && group.refuse_if_late(offsets.keys().map(|at| &at.topic), ctx)
+        {
+            return ctx.reply(token, Reply::Commit(vec![ErrorCode::ILLEGAL_GENERATION; count]));
+        }
+
         self.append_offsets(token, offsets, results, request.producer, ctx);
     }
 

@@ -566,12 +566,14 @@ impl Machine for GroupCoordinator {
 
     fn finish_load(&mut self, now: Now, partition: i32, epoch: LeaderEpoch) {
         self.ctx.now = now;
-        let Some(loading) = self.partitions.finish_load(partition, epoch, now.mono_ms) else {
+        let Some(mut loading) = self.partitions.finish_load(partition, epoch, now.mono_ms) else {
             return;
         };
 
         self.ctx.tombstones.insert(partition, Tombstones::loaded(loading.tombstones_end));
         let deleted = self.deleted_during_load.remove(&partition).unwrap_or_default();
+        let deleted_topics = HashSet::<_>::from_iter(deleted.iter().map(|at| &at.topic));
+        let emptied_topics = std::mem::take(&mut loading.emptied_topics);
         for mut group in loading.into_groups(partition, now.wall_ms) {
             let gone = group.offsets.committed_among(&deleted);
             let tombstones = group.remove_offsets(&gone);
@@ -580,6 +582,13 @@ impl Machine for GroupCoordinator {
             }
 
             group.on_loaded(&mut self.ctx);
+            if let Some(classic) = group.classic_mut() {
+                let emptied = emptied_topics.get(&classic.id).into_iter().flatten();
+                for topic in emptied.chain(deleted_topics.iter().copied()) {
+                    classic.mark_deleted(topic);
+                }
+            }
+
             group.start_new_partitions(&ClusterImage::default(), &mut self.ctx);
             for producer_id in group.offsets.transactional.keys() {
                 self.open.insert((partition, *producer_id));

@@ -1,7 +1,7 @@
 //! Replay of one partition of `__consumer_offsets` when this broker becomes its leader (Java:
 //! `GroupMetadataManager.doLoadGroupsAndOffsets`).
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use broker_common::names::TopicPartition;
@@ -26,6 +26,8 @@ pub(super) struct Loading {
     transactions: HashMap<i64, Vec<OpenCommit>>,
     /// the log offset after the last tombstone of an offset
     pub(super) tombstones_end: i64,
+    /// The topics whose offsets a group has lost since its last record. If it subscribes to one, that topic was deleted.
+    pub(super) emptied_topics: HashMap<Arc<str>, HashSet<Arc<str>>>,
 }
 
 impl Loading {
@@ -45,6 +47,7 @@ impl Loading {
     fn record(&mut self, record: Record, log_offset: i64, producer: Option<i64>) {
         match record {
             Record::Group { group, value: Some(value) } => {
+                self.emptied_topics.remove(&group);
                 self.groups.insert(group, (value, Vec::new()));
             }
             // Compaction leaves changes without their record, and damage leaves gaps.
@@ -53,6 +56,7 @@ impl Loading {
                 _ => {}
             },
             Record::Group { group, value: None } => {
+                self.emptied_topics.remove(&group);
                 self.groups.remove(&group);
             }
             Record::Offset { group, at, value } => {
@@ -75,6 +79,12 @@ impl Loading {
     }
 
     fn put_offset(&mut self, group: Arc<str>, at: TopicPartition, entry: Option<Entry>) {
+        if entry.is_none() && self.groups.contains_key(&group) {
+            self.emptied_topics.entry(group.clone()).or_default().insert(at.topic.clone());
+        } else if let Some(topics) = self.emptied_topics.get_mut(&group) {
+            topics.remove(&at.topic);
+        }
+
         let offsets = self.offsets.entry(group).or_default();
         match entry {
             None => {

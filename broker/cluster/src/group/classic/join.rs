@@ -388,6 +388,7 @@ impl ClassicGroup {
         } else {
             self.begin_generation(ctx);
         }
+        self.renew_marks(&ctx.topics);
     }
 
     /// Logs a step of a rebalance, unless the previous one was refused. Some clients repeat a refused one without a pause.

@@ -11,8 +11,10 @@
 //! | `member`, `state` | one member; one group's members, protocols and state |
 //! | `join`, `sync` | the two halves of a rebalance |
 //! | `lifecycle` | the load, finished appends, leaving members, the checks of commits |
+//! | `late_commits` | the commits for topics that were deleted |
 
 mod join;
+mod late_commits;
 mod lifecycle;
 pub(super) mod member;
 mod state;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 use proto::kafka::error::ErrorCode;
 
+use super::late_commits::DeletedTopic;
 use super::member::{Member, Protocols};
 use crate::coordinator::{Entry, MAX_CHECKED_ITEMS};
 use crate::group::context::{Appended, GroupContext};
@@ -94,6 +95,8 @@ pub(crate) struct ClassicGroup {
     pub(crate) wait_entry: Option<Entry>,
     pub(crate) new_member_added: bool,
     pub(crate) subscribed_topics: Option<HashSet<String>>,
+    /// subscribed topics whose offsets the members must not commit
+    pub(crate) deleted_topics: HashMap<Arc<str>, DeletedTopic>,
     pub(crate) appends: HashMap<AppendId, GroupAppend>,
     /// the last generation in which a refused conversion was logged
     pub(crate) warned_generation: Option<i32>,
@@ -120,6 +123,7 @@ impl ClassicGroup {
             wait_entry: None,
             new_member_added: false,
             subscribed_topics: None,
+            deleted_topics: HashMap::new(),
             appends: HashMap::new(),
             warned_generation: None,
         }

@@ -81,3 +81,64 @@ fn longest_idle_groups_lose_their_offsets_above_the_limit() {
     w.wait(30 * DAY_MS);
     assert_eq!(groups.map(|group| has_offset(&w, group)), [false, true, true, false, false]);
 }
+
+impl World {
+    fn delete_topic(&mut self) {
+        self.coordinator.on_partitions_deleted(self.now, &[TopicPartition::new("t", 0)].into());
+        self.settle();
+    }
+
+    /// Lets the only member join again, and returns its generation.
+    fn rejoin(&mut self, id: &str) -> i32 {
+        let token = self.join(id, None);
+        let generation = self.joined(token).generation;
+        let token = self.sync(id, generation, &[(id, "all")]);
+        assert_eq!(self.synced(token).error, ErrorCode::NONE);
+        generation
+    }
+
+    fn reload(&mut self) {
+        let stored = |(offset, record)| Stored::Record { record, offset, producer_id: None };
+        let all = (0..).zip(self.log.clone()).map(stored).collect();
+        self.coordinator.begin_load(0, LeaderEpoch(1));
+        self.coordinator.load(0, LeaderEpoch(1), all);
+        self.coordinator.finish_load(self.now, 0, LeaderEpoch(1));
+        self.settle();
+    }
+}
+
+#[test]
+fn commit_from_before_the_deletion_of_its_topic_is_refused_once() {
+    for between in ["nothing", "a rebalance without the topic", "a new coordinator"] {
+        let mut w = World::quick();
+        let id = w.one_member();
+        let mut generation = 1;
+        assert_eq!(w.commit(&id, generation, 7), ErrorCode::NONE);
+        w.delete_topic();
+        match between {
+            "a rebalance without the topic" => generation = w.rejoin(&id),
+            "a new coordinator" => w.reload(),
+            _ => {}
+        }
+
+        assert_eq!(w.commit(&id, generation, 50), ErrorCode::ILLEGAL_GENERATION, "{between}");
+        assert_eq!(w.committed(), None, "{between}");
+        assert_eq!(w.heartbeat(&id, generation), ErrorCode::REBALANCE_IN_PROGRESS, "{between}");
+
+        let generation = w.rejoin(&id);
+        assert_eq!(w.commit(&id, generation, 3), ErrorCode::NONE, "{between}");
+        w.reload();
+        assert_eq!(w.commit(&id, generation, 4), ErrorCode::NONE, "{between}");
+    }
+}
+
+#[test]
+fn commit_without_a_member_is_stored_after_a_deletion() {
+    let mut w = World::quick();
+    let id = w.one_member();
+    w.delete_topic();
+    let leave = [(Identity { member_id: id, group_instance_id: None }, None)];
+    w.coordinator.leave(w.now, "g", &leave).unwrap();
+    w.settle();
+    assert_eq!(w.commit("", -1, 9), ErrorCode::NONE);
+}

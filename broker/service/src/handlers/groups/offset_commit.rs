@@ -1,7 +1,7 @@
 //! OffsetCommit: to the group's coordinator, in version 0 to ZooKeeper (Java: `KafkaApis.handleOffsetCommitRequest`,
 //! `GroupCoordinatorAdapter.commitOffsets`).
 //!
-//! Before version 10, a commit names its topic only by name. So a late commit of a classic consumer can set an offset in a topic
+//! Before version 10, a commit names its topic only by name. So a late commit without a member can set an offset in a topic
 //! that was deleted and created again.
 
 use std::sync::Arc;

@@ -55,7 +55,7 @@ use crate::node::unformatted::advise_during;
 use crate::shutdown::shut_down;
 use crate::start_error::{StartError, to_start_error};
 use broker_cluster::replication::fetchers::Fetchers;
-use broker_cluster::txn::producer_id_blocks::skip_used_ids;
+use broker_cluster::txn::producer_id_blocks::{has_unfinished_run, skip_used_ids};
 use broker_cluster::txn::{ProducerIds, ZkBlocks};
 use broker_net::Net;
 use broker_service::service::Broker;
@@ -361,12 +361,13 @@ async fn open_dirs(config: &KafkaConfig) -> Result<LogDirs, StartError> {
     }
 }
 
-/// Whether the logs are from a later time than ZooKeeper's data, or from a backup.
+/// Whether the logs may be from a later time than ZooKeeper's data, or are from a backup.
 async fn may_logs_be_ahead(client: &ZkClient, inventory: &Inventory) -> Result<bool, StartError> {
     let path = paths::run_record(inventory.owner().get());
     let node = access::get(client, &path, false).await.map_err(to_start_error)?;
     let record = node.and_then(|(data, _)| RunRecord::decode(&data));
-    Ok(inventory.survey(record.as_ref()).may_be_ahead())
+    let is_unfinished = has_unfinished_run(client, inventory.owner().get()).await;
+    Ok(is_unfinished.map_err(to_start_error)? || inventory.survey(record.as_ref()).may_be_ahead())
 }
 
 async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {

@@ -436,13 +436,22 @@ impl LogElections {
     /// Raises the run number, first on the disks and then in ZooKeeper. If that fails, both keep the previous number.
     pub async fn advance_run(&self, client: &ZkClient, logs: &impl LocalLogs) {
         // A lower number shows that ZooKeeper is an older copy. It has to stay until the next survey has seen it.
-        self.advance_run_from(logs.inventory().run(), client, logs).await;
+        let is_running = logs.reserves_producer_ids();
+        self.advance_run_from(logs.inventory().run(), is_running, client, logs).await;
     }
 
-    /// Raises the run number, unless ZooKeeper's is below `least`.
+    /// Raises the run number for the last time, and records that this broker has stopped.
+    pub async fn end_run(&self, client: &ZkClient, logs: &impl LocalLogs) {
+        self.advance_run_from(logs.inventory().run(), false, client, logs).await;
+    }
+
+    /// Raises the run number, unless ZooKeeper's is below `least`. `is_running` is [`RunRecord::is_running`].
+    ///
+    /// [`RunRecord::is_running`]: broker_common::zk::log_reports::RunRecord::is_running
     pub(super) async fn advance_run_from(
         &self,
         least: u64,
+        is_running: bool,
         client: &ZkClient,
         logs: &impl LocalLogs,
     ) {
@@ -466,6 +475,8 @@ impl LogElections {
                     return Ok(());
                 }
             };
+
+            record.is_running = is_running;
 
             // A volume that was forgotten can still return, however many containers have run without it.
             let awaits_disk = self.suspects.values().any(|one| one.mark == Mark::Recreated);

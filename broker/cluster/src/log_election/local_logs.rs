@@ -54,6 +54,11 @@ pub trait LocalLogs {
 
     fn has_failed_dir(&self) -> bool;
 
+    /// Whether this broker takes its producer ids from ZooKeeper's counter.
+    fn reserves_producer_ids(&self) -> bool {
+        false
+    }
+
     /// Whether all log directories are known to end with this broker's container.
     fn ends_with_container(&self) -> bool {
         false

@@ -88,7 +88,7 @@ impl LogElections {
         let readiness = self.apply_survey(client, logs, &survey, owner, had_no_volume).await?;
 
         // The cluster now knows the suspect logs, so the disks and ZooKeeper may get the same number, whichever was older.
-        self.advance_run_from(0, client, logs).await;
+        self.advance_run_from(0, false, client, logs).await;
         if owner != id {
             let path = paths::run_record(owner.get());
             // A record that stays makes a start more careful, and does no other harm.

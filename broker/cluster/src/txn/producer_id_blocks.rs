@@ -1,13 +1,15 @@
 //! Blocks of producer ids from the znode /latest_producer_id_block, which brokers of all versions
 //! count up by compare and set. Mirrors ZkProducerIdManager.getNewProducerIdBlock.
 //!
-//! A broker whose logs are newer than ZooKeeper's data moves that counter ahead by at least 10^12 before it registers.
+//! A broker whose logs are newer than ZooKeeper's data moves that counter ahead by at least 10^12 before it registers. It also
+//! does so if a broker has ended without a stop, because a backup of a running cluster looks the same.
 #![allow(clippy::disallowed_methods, reason = "waits with a limit of time")]
 
 use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
+use broker_common::zk::log_reports::RunRecord;
 use broker_common::zk::{access, json, paths};
 use proto::zk::ErrorCode;
 use proto_client::zk_client::{CreateMode, Error, OwnedAcl, ZkClient};
@@ -56,7 +58,20 @@ pub(crate) async fn reserve(client: &ZkClient, broker: i32) -> Option<Block> {
     }
 }
 
-/// Moves the counter far ahead, because ZooKeeper is older than the logs or has lost its data. A log would take the batches of a
+/// Whether ZooKeeper's data ends during the run of this broker, or of one that is no longer registered. The data may then be a
+/// backup, after which that broker has reserved further ids.
+pub async fn has_unfinished_run(client: &ZkClient, broker: i32) -> Result<bool, Error> {
+    let registered = access::children(client, paths::BROKER_IDS, false).await?;
+    let mut ids = access::children(client, paths::RUN_RECORDS, false).await?;
+    ids.retain(|id| id.parse() == Ok(broker) || !registered.contains(id));
+
+    let records = ids.iter().filter_map(|id| id.parse().ok()).map(paths::run_record);
+    let nodes = access::get_all(client, records.collect(), false).await?;
+    let mut records = nodes.iter().flatten().filter_map(|(data, _)| RunRecord::decode(data));
+    Ok(records.any(|record| record.is_running))
+}
+
+/// Moves the counter far ahead, because ZooKeeper may be older than the logs or has lost its data. A log would take the batches of a
 /// producer that gets a used id for duplicates, and acknowledge them without a write. The distance is random, because the lost
 /// state may have had such a gap too.
 pub async fn skip_used_ids(client: &ZkClient, broker: i32) -> Result<(), Error> {

@@ -14,6 +14,8 @@ pub const CONTAINER_WAITING_FILE: &str = "/dev/shm/kafka/waiting";
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RunRecord {
     pub run: u64,
+    /// The broker has not stopped since, so it may have reserved producer ids that a backup with this record does not show.
+    pub is_running: bool,
     pub log_dirs: Vec<String>,
     /// All these directories end with their container, and the broker waits for no other disk.
     pub ends_with_container: bool,
@@ -22,6 +24,9 @@ pub struct RunRecord {
 impl RunRecord {
     pub fn encode(&self) -> Vec<u8> {
         let mut json = json!({ "version": 1, "run": self.run, "log_dirs": self.log_dirs });
+        if self.is_running {
+            json["running"] = true.into();
+        }
         if self.ends_with_container {
             json["ends_with_container"] = true.into();
         }
@@ -32,8 +37,12 @@ impl RunRecord {
         let json: Value = serde_json::from_slice(data).ok()?;
         let dirs = json.get("log_dirs")?.as_array()?.iter();
         let log_dirs = dirs.map(|dir| dir.as_str().map(str::to_owned)).collect::<Option<_>>()?;
-        let ends_with_container = json["ends_with_container"] == true;
-        Some(Self { run: json.get("run")?.as_u64()?, log_dirs, ends_with_container })
+        Some(Self {
+            run: json.get("run")?.as_u64()?,
+            is_running: json["running"] == true,
+            log_dirs,
+            ends_with_container: json["ends_with_container"] == true,
+        })
     }
 }
 
@@ -191,8 +200,12 @@ mod tests {
 
     #[test]
     fn run_record_is_read_as_it_was_written() {
-        let record =
-            RunRecord { run: 7, log_dirs: vec!["/mnt/\"usb\"".into()], ends_with_container: true };
+        let record = RunRecord {
+            run: 7,
+            is_running: true,
+            log_dirs: vec!["/mnt/\"usb\"".into()],
+            ends_with_container: true,
+        };
         assert_eq!(RunRecord::decode(&record.encode()), Some(record));
         assert_eq!(RunRecord::decode(b"{run:7}"), None);
     }

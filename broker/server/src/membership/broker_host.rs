@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use broker_cluster::controller::request::QueueMarks;
 use broker_cluster::controller::{Event, Rules};
-use broker_cluster::txn::producer_id_blocks::skip_used_ids;
+use broker_cluster::txn::producer_id_blocks::{has_unfinished_run, skip_used_ids};
 use broker_common::config::{EndPoint, KafkaConfig};
 use broker_common::ids::{BrokerId, ControllerEpoch};
 use broker_common::names::TopicPartition;
@@ -67,7 +67,8 @@ impl BrokerHost {
         let path = paths::run_record(self.broker.id);
         let node = access::get(client, &path, false).await?;
         let record = node.and_then(|(data, _)| RunRecord::decode(&data));
-        if record.map_or(0, |record| record.run) < self.logs.inventory.run() {
+        let is_older = record.map_or(0, |record| record.run) < self.logs.inventory.run();
+        if is_older || has_unfinished_run(client, self.broker.id).await? {
             skip_used_ids(client, self.broker.id).await?;
         }
         Ok(())

@@ -2,18 +2,20 @@
 //! of kafka.server.KafkaServer.
 #![allow(clippy::disallowed_methods, reason = "a driver: it reads the clock for its messages")]
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker_cluster::controller::request::ControllerRequest;
 use broker_cluster::log_election::{LocalLogs, LogElections, Readiness};
 use broker_common::zk::json::BrokerInfo;
-use broker_common::zk::paths;
+use broker_common::zk::log_reports::RunRecord;
+use broker_common::zk::{access, paths};
 use broker_storage::mutants::{self, Mutant};
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::process::pause::pause;
 use tokio::sync::{mpsc, oneshot, watch};
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use super::controllership::{Session, serve};
 use super::host::Host;
@@ -119,6 +121,7 @@ impl<H: Host, L: LocalLogs> ClusterMembership<H, L> {
             biased;
             never = lease_keeper::keep(host, client, &self.info, inbox) => match never {},
             never = self.elections.keep(client, &*self.logs) => match never {},
+            never = mark_running(client, host.leadership().id, &*self.logs) => match never {},
             () = serve(session) => {}
         }
         lease_keeper::record_loss(host);
@@ -231,11 +234,30 @@ impl<H: Host, L: LocalLogs> ClusterMembership<H, L> {
         if self.host.is_connected() && self.client.state().is_connected() {
             tokio::select! {
                 biased;
-                _ = self.elections.advance_run(&self.client, &*self.logs) => {}
+                _ = self.elections.end_run(&self.client, &*self.logs) => {}
                 () = pause(LAST_RUN_TIMEOUT) => {}
             }
         }
         self.host.on_unregistered();
         self.host.close(&self.client).await;
     }
+}
+
+/// Records that this broker may reserve producer ids from now on. Without replicated partitions, nothing else writes its record.
+async fn mark_running(client: &ZkClient, id: i32, logs: &impl LocalLogs) -> Infallible {
+    let path = paths::run_record(id);
+    let mark = async {
+        let Some((data, stat)) = access::get(client, &path, false).await? else { return Ok(()) };
+        let Some(record) = RunRecord::decode(&data) else { return Ok(()) };
+        let data = RunRecord { is_running: true, ..record }.encode();
+        // A new run number changes the version, and comes with the same mark.
+        access::retry(|| client.set_data(&path, Some(&data), stat.version)).await.map(drop)
+    };
+
+    if logs.reserves_producer_ids()
+        && let Err(error) = mark.await
+    {
+        debug!("{path} is not marked as running: {error}");
+    }
+    std::future::pending().await
 }

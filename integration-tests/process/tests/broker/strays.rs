@@ -224,6 +224,53 @@ fn older_or_emptied_zookeeper_gives_out_no_producer_id_again() {
 }
 
 #[test]
+fn backup_of_a_running_cluster_gives_out_no_producer_id_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let backup = dir.path().join("backup");
+    let zk = ZkConfig::new(&dir.path().join("zk")).line("tickTime=500");
+    let lines = ["zookeeper.session.timeout.ms=4000"];
+    let [busy, stopped] = [0, 1].map(|id| {
+        BrokerConfig::new(&dir.path().join(id.to_string()), id, &zk.connect_string(), &lines)
+    });
+    let take_ids = |config: &BrokerConfig, count: usize| {
+        let request = InitProducerIdRequest { transaction_timeout_ms: 1000, ..Default::default() };
+        let mut client = RawKafka::connect(config.addr()).unwrap();
+        let ids = std::iter::repeat_with(|| client.call(4, &request).unwrap().producer_id);
+        Vec::from_iter(ids.filter(|id| *id >= 0).take(count))
+    };
+
+    let mut zookeeper = zk.start_ours();
+    let mut broker = busy.start();
+    write(&busy, "a");
+    stop(stopped.start());
+    let mut client = connect(&zk);
+    wait_until("the record of the running broker", || {
+        let record = client.synced("/brokers/log_dirs/0").unwrap().unwrap();
+        String::from_utf8_lossy(&record).contains("running")
+    });
+    client.close();
+    zookeeper.process.kill();
+    let mut copy = std::process::Command::new("cp");
+    copy.arg("-a").arg(zk.data_dir()).arg(&backup);
+    harness::proc::run(copy, b"").success();
+
+    zookeeper = zk.start_ours();
+    let used = take_ids(&busy, 1500);
+    broker.kill();
+    zookeeper.process.kill();
+    fs::remove_dir_all(zk.data_dir()).unwrap();
+    fs::rename(&backup, zk.data_dir()).unwrap();
+
+    // The disk of this broker shows nothing of the time after the backup.
+    let _zookeeper = zk.start_ours();
+    let mut client = connect(&zk);
+    wait_until("the former session to end", || client.synced("/brokers/ids/0").unwrap().is_none());
+    let _broker = stopped.start();
+    let id = take_ids(&stopped, 1)[0];
+    assert!(!used.contains(&id), "{id}");
+}
+
+#[test]
 fn running_broker_notices_another_cluster_and_an_older_zookeeper() {
     let dir = tempfile::tempdir().unwrap();
     let zk = ZkConfig::new(&dir.path().join("zk"));

@@ -90,6 +90,10 @@ impl LocalLogs for BrokerLogs {
         !self.failed_dirs.borrow().is_empty()
     }
 
+    fn reserves_producer_ids(&self) -> bool {
+        true
+    }
+
     fn ends_with_container(&self) -> bool {
         let Some(listed) = env_var(CONTAINER_DIRS_VARIABLE) else { return false };
         self.recovery

@@ -481,7 +481,7 @@ impl Inventory {
         let run = used.fold(known, u64::max).saturating_add(1);
         disks.iter_mut().try_for_each(|disk| disk.append(&format!("next {run}\n")))?;
         let log_dirs = disks.iter().map(|disk| disk.facts.path.display().to_string()).collect();
-        Ok(RunRecord { run, log_dirs, ends_with_container: false })
+        Ok(RunRecord { run, log_dirs, ..RunRecord::default() })
     }
 
     /// Notes that ZooKeeper has this run number. Waits for the disk.

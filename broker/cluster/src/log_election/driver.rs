@@ -481,6 +481,7 @@ impl LogElections {
             // A volume that was forgotten can still return, however many containers have run without it.
             let awaits_disk = self.suspects.values().any(|one| one.mark == Mark::Recreated);
             record.ends_with_container = logs.ends_with_container() && !awaits_disk;
+            let record = logs.add_places(record, awaits_disk).await;
             write_record(client, self.settings.id, &record).await?;
             logs.on_disk(move |inventory| inventory.confirm_run(record.run)).await;
             Ok::<_, Error>(())

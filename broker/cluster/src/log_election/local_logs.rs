@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker_common::names::TopicPartition;
+use broker_common::zk::log_reports::RunRecord;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::Inventory;
 use proto::kafka::Uuid;
@@ -24,6 +25,17 @@ pub enum LocalLog {
     Ready(LogSummary),
     /// The folder has no topic id, and ZooKeeper has one.
     WithoutId(LogSummary),
+}
+
+/// The state of the log directories of the last run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FormerDirs {
+    /// Nothing shows that they are elsewhere. A log that they lack was removed, or its disk was replaced.
+    InPlace,
+    /// One is not mounted, or is no longer in `log.dirs`. So its logs may return.
+    Away,
+    /// They have ended with their container.
+    Erased,
 }
 
 /// The parts of a broker that the elections use. The simulator has its own.
@@ -62,6 +74,16 @@ pub trait LocalLogs {
     /// Whether all log directories are known to end with this broker's container.
     fn ends_with_container(&self) -> bool {
         false
+    }
+
+    /// Adds the places of its directories to a record, and whether partitions wait for another disk.
+    fn add_places(&self, record: RunRecord, _awaits_disk: bool) -> impl Future<Output = RunRecord> {
+        std::future::ready(record)
+    }
+
+    /// Compares the places in the record of the last run with the present ones.
+    fn find_former_dirs(&self, _record: &RunRecord) -> impl Future<Output = FormerDirs> {
+        std::future::ready(FormerDirs::InPlace)
     }
 
     fn image(&self) -> Arc<ClusterImage>;

@@ -57,5 +57,5 @@ mod znodes;
 
 pub use driver::{LogElections, Settings};
 pub use elect::LogSummary;
-pub use local_logs::{LocalLog, LocalLogs};
+pub use local_logs::{FormerDirs, LocalLog, LocalLogs};
 pub use startup::Readiness;

@@ -19,7 +19,7 @@ use super::driver::{
     LOOK_INTERVAL, LastSurvey, LogElections, Replica, SHORT_POLL_INTERVAL, SuspectLog,
 };
 use super::elect::{self, Brokers, Step};
-use super::local_logs::{LocalLog, LocalLogs};
+use super::local_logs::{FormerDirs, LocalLog, LocalLogs};
 use super::notices::{self, to_partitions};
 use super::znodes::{Topics, is_only_broker, read_brokers, read_record, read_topics, write_record};
 
@@ -83,9 +83,13 @@ impl LogElections {
             return Ok(Readiness::Ready { missing: Vec::new(), recreated: Vec::new() });
         }
 
-        let had_no_volume = record.as_ref().is_some_and(|record| record.ends_with_container);
+        let former_dirs = match &record {
+            Some(record) if record.ends_with_container => FormerDirs::Erased,
+            Some(record) => logs.find_former_dirs(record).await,
+            None => FormerDirs::InPlace,
+        };
         let survey = logs.on_disk(move |inventory| inventory.survey(record.as_ref())).await;
-        let readiness = self.apply_survey(client, logs, &survey, owner, had_no_volume).await?;
+        let readiness = self.apply_survey(client, logs, &survey, owner, former_dirs).await?;
 
         // The cluster now knows the suspect logs, so the disks and ZooKeeper may get the same number, whichever was older.
         self.advance_run_from(0, false, client, logs).await;
@@ -98,14 +102,14 @@ impl LogElections {
     }
 
     /// Assesses all logs, leaves the ISRs of the suspect ones, and then records them in the inventory. `owner` is the id under
-    /// which the disks last ran, and `had_no_volume` is [`RunRecord::ends_with_container`] of that run.
+    /// which the disks last ran.
     async fn apply_survey(
         &mut self,
         client: &ZkClient,
         logs: &impl LocalLogs,
         survey: &Survey,
         owner: BrokerId,
-        had_no_volume: bool,
+        former_dirs: FormerDirs,
     ) -> Result<Readiness, Error> {
         self.may_be_ahead = survey.may_be_ahead();
         let names = children(client, paths::TOPICS, false).await?;
@@ -115,12 +119,14 @@ impl LogElections {
             replicas = self.read_replicas(client, logs, &topics, |_| true).await?;
         }
 
-        // A cluster of one broker accepts a loss, as Apache's does: there is no other replica to harm.
+        // A cluster of one broker accepts a loss, as Apache's does. But logs that return would hide the records of empty ones.
         let is_alone = is_only_broker(client, [self.settings.id, owner], &topics).await?
+            && former_dirs != FormerDirs::Away
             && !logs.inventory().has_offline_dir();
         // The record of an older ZooKeeper says nothing about the disks of later runs.
-        let are_disks_gone =
-            had_no_volume && !survey.is_zookeeper_older && !logs.inventory().has_offline_dir();
+        let are_disks_gone = former_dirs == FormerDirs::Erased
+            && !survey.is_zookeeper_older
+            && !logs.inventory().has_offline_dir();
         let accepts_loss = self.settings.accepts_loss
             || is_alone
             || are_disks_gone

@@ -19,6 +19,10 @@ pub struct RunRecord {
     pub log_dirs: Vec<String>,
     /// All these directories end with their container, and the broker waits for no other disk.
     pub ends_with_container: bool,
+    /// The mount point above each of the directories. Empty if that is unknown.
+    pub mounts: Vec<String>,
+    /// Some partitions wait for a disk that an earlier run had.
+    pub awaits_disk: bool,
 }
 
 impl RunRecord {
@@ -30,18 +34,27 @@ impl RunRecord {
         if self.ends_with_container {
             json["ends_with_container"] = true.into();
         }
+        if !self.mounts.is_empty() {
+            json["mounts"] = self.mounts.clone().into();
+        }
+        if self.awaits_disk {
+            json["awaits_disk"] = true.into();
+        }
         json.to_string().into_bytes()
     }
 
     pub fn decode(data: &[u8]) -> Option<Self> {
         let json: Value = serde_json::from_slice(data).ok()?;
-        let dirs = json.get("log_dirs")?.as_array()?.iter();
-        let log_dirs = dirs.map(|dir| dir.as_str().map(str::to_owned)).collect::<Option<_>>()?;
+        let texts = |key: &str| -> Option<Vec<String>> {
+            json.get(key)?.as_array()?.iter().map(|text| text.as_str().map(str::to_owned)).collect()
+        };
         Some(Self {
             run: json.get("run")?.as_u64()?,
             is_running: json["running"] == true,
-            log_dirs,
+            log_dirs: texts("log_dirs")?,
             ends_with_container: json["ends_with_container"] == true,
+            mounts: texts("mounts").unwrap_or_default(),
+            awaits_disk: json["awaits_disk"] == true,
         })
     }
 }
@@ -205,6 +218,8 @@ mod tests {
             is_running: true,
             log_dirs: vec!["/mnt/\"usb\"".into()],
             ends_with_container: true,
+            mounts: vec!["/mnt".into()],
+            awaits_disk: true,
         };
         assert_eq!(RunRecord::decode(&record.encode()), Some(record));
         assert_eq!(RunRecord::decode(b"{run:7}"), None);

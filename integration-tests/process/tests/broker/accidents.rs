@@ -4,6 +4,7 @@
 
 mod deleted_topics;
 mod older_zookeeper;
+mod only_broker;
 mod recover;
 
 use std::collections::BTreeMap;

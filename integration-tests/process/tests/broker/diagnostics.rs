@@ -45,7 +45,7 @@ fn refusal(dir: &Path) -> String {
     errors[0].to_owned()
 }
 
-/// A disk that is not mounted, or log.dirs that name another folder: as with Java the broker starts.
+/// The folder was emptied, so the only broker starts as Java's does.
 #[test]
 fn partitions_that_start_empty_are_logged_once() {
     let dir = tempfile::tempdir().unwrap();

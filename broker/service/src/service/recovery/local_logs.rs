@@ -5,11 +5,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_cluster::log_election::{LocalLog, LocalLogs, LogElections, LogSummary, Settings};
+use broker_cluster::log_election::{
+    FormerDirs, LocalLog, LocalLogs, LogElections, LogSummary, Settings,
+};
 use broker_cluster::replication::strays::Identity;
 use broker_common::ids::BrokerId;
 use broker_common::names::TopicPartition;
-use broker_common::zk::log_reports::{CONTAINER_DIRS_VARIABLE, CONTAINER_WAITING_FILE};
+use broker_common::zk::log_reports::{CONTAINER_DIRS_VARIABLE, CONTAINER_WAITING_FILE, RunRecord};
 use broker_storage::log::LogError;
 use broker_storage::metadata::ClusterImage;
 use broker_storage::shard::Inventory;
@@ -20,7 +22,7 @@ use proto_runtime::process::console::env_var;
 use tokio::sync::{Notify, watch};
 use tracing::{error, warn};
 
-use super::Recovery;
+use super::{Recovery, places};
 
 /// Partitions that a line of the log names.
 const MAX_NAMED: usize = 5;
@@ -102,6 +104,17 @@ impl LocalLogs for BrokerLogs {
             .log_dirs
             .iter()
             .all(|dir| listed.split(',').any(|one| one == dir))
+    }
+
+    async fn add_places(&self, mut record: RunRecord, awaits_disk: bool) -> RunRecord {
+        record.awaits_disk = awaits_disk;
+        self.on_disk(|_| places::add_to(record)).await
+    }
+
+    async fn find_former_dirs(&self, record: &RunRecord) -> FormerDirs {
+        let record = record.clone();
+        let log_dirs = self.recovery.settings.config().log_dirs.clone();
+        self.on_disk(move |_| places::find_former_dirs(&record, &log_dirs)).await
     }
 
     fn image(&self) -> Arc<ClusterImage> {

@@ -4,11 +4,13 @@
 //! | --- | --- |
 //! | `repair/` | damaged replicas are inspected, and repaired from the others |
 //! | `local_logs` | the logs here, for the elections by logs |
+//! | `places` | the mounts of the log directories |
 //! | `deleted_topics` | the notes of a deleted topic, and its return |
 //! | `recover_orders` | the report for `kafka-recover.sh`, and its orders |
 
 pub mod deleted_topics;
 pub mod local_logs;
+mod places;
 pub(crate) mod recover_orders;
 pub mod repair;
 

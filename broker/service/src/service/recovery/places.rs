@@ -1,0 +1,70 @@
+//! The places of the log directories. They tell a folder that somebody has emptied from one whose disk is absent.
+//!
+//! Both look the same from inside, so ZooKeeper's record of each run has the mount point above each directory. All functions may
+//! wait for a disk.
+
+use std::path::{Path, PathBuf};
+
+use broker_cluster::log_election::FormerDirs;
+use broker_common::zk::log_reports::{CONTAINER_DIRS_VARIABLE, RunRecord};
+use proto_runtime::process::console::env_var;
+use proto_runtime::process::proc::{MountInfo, ProcessDir};
+
+/// The kernel's escapes in the table of mounts. The backslash comes last.
+const ESCAPES: [(&str, &str); 4] =
+    [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
+
+fn unescape(path: &str) -> PathBuf {
+    ESCAPES.iter().fold(path.to_owned(), |text, (from, to)| text.replace(from, to)).into()
+}
+
+/// Returns the point of the mount that has `dir`. A folder that is mounted onto itself, as by systemd's `ReadWritePaths`, does not
+/// count.
+fn find_mount_point(table: &[MountInfo], dir: &Path) -> Option<String> {
+    let mut above = Vec::new();
+    for mount in table {
+        let point = unescape(&mount.mount_point.to_string_lossy());
+        if let Ok(rest) = dir.strip_prefix(&point) {
+            let source = (&mount.majmin, unescape(&mount.root).join(rest));
+            above.push((point, source));
+        }
+    }
+
+    // The sort is stable, so the last of several mounts at one point stays last.
+    above.sort_by_key(|(point, _)| point.components().count());
+    above.dedup_by(|(_, later), (_, earlier)| later == earlier);
+    Some(above.pop()?.0.display().to_string())
+}
+
+fn read_table() -> Vec<MountInfo> {
+    ProcessDir::own().mounts().unwrap_or_default()
+}
+
+/// Adds the places of its directories to a record.
+pub(super) fn add_to(mut record: RunRecord) -> RunRecord {
+    let table = read_table();
+    let mounts = record.log_dirs.iter().map(|dir| find_mount_point(&table, Path::new(dir)));
+    record.mounts = mounts.collect::<Option<_>>().unwrap_or_default();
+    record
+}
+
+/// Compares the record of the last run with the machine, and with the present `log.dirs`.
+pub(super) fn find_former_dirs(record: &RunRecord, log_dirs: &[String]) -> FormerDirs {
+    let table = read_table();
+    let has_other_mount = record.log_dirs.iter().zip(&record.mounts).any(|(dir, former)| {
+        find_mount_point(&table, Path::new(dir)).is_some_and(|point| point != *former)
+    });
+
+    // A new container may name its folder after itself, in a new volume.
+    let is_container = env_var(CONTAINER_DIRS_VARIABLE).is_some();
+    let may_have_logs = |dir: &Path| !is_container || dir.join("meta.properties").exists();
+    let present = Vec::from_iter(log_dirs.iter().flat_map(|dir| Path::new(dir).canonicalize()));
+    let is_left_out = |dir: &Path| !present.iter().any(|own| own == dir) && may_have_logs(dir);
+    let has_other_dirs = record.log_dirs.iter().map(Path::new).any(is_left_out);
+
+    if record.awaits_disk || has_other_mount || has_other_dirs {
+        FormerDirs::Away
+    } else {
+        FormerDirs::InPlace
+    }
+}

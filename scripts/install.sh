@@ -3,6 +3,7 @@
 #   PREFIX/zookeeper/{bin,conf,lib,logs,share}   PREFIX/kafka/{bin,config,libs,logs,share}
 # Kafka's scripts stand under both of their names, with and without .sh, and PREFIX/kafka/etc/kafka is its config
 # folder, so that instructions for Confluent's layout work as well. Configuration that is already there is kept.
+# New configuration names PREFIX/zookeeper_data, PREFIX/kafka_data and PREFIX/kraft_data for the data.
 [ -n "${BASH_VERSION:-}" ] || exec bash "$0" "$@"
 set -euo pipefail
 
@@ -58,6 +59,11 @@ if [ -n "$units" ] && [ -z "${STAGED:-}" ]; then
       ;;
   esac
 fi
+# A comma separates the folders of log.dirs.
+if [[ $prefix == *,* && -z ${STAGED:-} && ! -e $prefix/kafka/config/server.properties ]]; then
+  echo "install.sh: log.dirs cannot name a folder in $prefix: choose a --prefix without a comma" >&2
+  exit 2
+fi
 
 # An unpacked package brings its programs along.
 if [ -z "$binaries" ] && [ -d "$source_dir/programs" ]; then binaries=$source_dir/programs; fi
@@ -98,6 +104,30 @@ keep() { # source target: configuration is never overwritten
   [ -e "$2" ] || install -m 644 "$1" "$2"
 }
 
+# The servers read their files as Java does: in ISO-8859-1, with escapes.
+written_prefix=${prefix%/}
+if LC_ALL=C grep -q '[^ -~]\|\\' <<< "$prefix"; then
+  written_prefix=$(printf %s "$prefix" | iconv -f UTF-8 -t UTF-16BE | od -An -v -tx1 | tr -d ' \n' | sed 's/..../\\u&/g')
+fi
+
+# Installs a server's file, with a folder that outlasts a reboot. A package is not installed where it is put together, so it names its own.
+keep_with_data() { # source target folder
+  local line top=$prefix/${3%%/*}
+  [ ! -e "$2" ] || return 0
+  keep "$1" "$2"
+  [ -z "${STAGED:-}" ] || return 0
+
+  while IFS= read -r line; do
+    case $line in dataDir=* | log.dirs=*) line=${line%%=*}=$written_prefix/$3 ;; esac
+    printf '%s\n' "${line%% /tmp is only an example*}"
+  done < "$1" > "$2"
+
+  # The user who has called sudo could not create the folder at the first start.
+  if [ "$EUID" = 0 ] && [ "${SUDO_UID:-0}" != 0 ] && [ ! -e "$top" ] && [ ! -L "$top" ]; then
+    install -d -m 750 -o "$SUDO_UID" -g "${SUDO_GID:-0}" "$top"
+  fi
+}
+
 INSTALL_PREFIX=$prefix "$scripts/package/preinst"
 
 mkdir -p "$zookeeper"/{bin,conf,lib,logs} "$kafka"/{bin,config,libs,logs,etc}
@@ -119,23 +149,25 @@ for script in "$scripts"/kafka-*.sh "$scripts"/zookeeper-*.sh; do
   install -m 755 "$script" "$kafka/bin/$name.sh"
   ln -sf "$name.sh" "$kafka/bin/$name"
 done
-keep "$source_dir/conf/zoo_sample.cfg" "$zookeeper/conf/zoo_sample.cfg"
+keep_with_data "$source_dir/conf/zoo_sample.cfg" "$zookeeper/conf/zoo_sample.cfg" zookeeper_data
 keep "$source_dir/conf/logging.yaml" "$zookeeper/conf/logging.yaml"
 keep "$source_dir/conf/logging.yaml" "$kafka/config/logging.yaml"
-keep "$source_dir/conf/server.properties" "$kafka/config/server.properties"
-for name in zookeeper producer consumer; do
+keep_with_data "$source_dir/conf/server.properties" "$kafka/config/server.properties" kafka_data
+keep_with_data "$source_dir/conf/zookeeper.properties" "$kafka/config/zookeeper.properties" zookeeper_data
+for name in producer consumer; do
   keep "$source_dir/conf/$name.properties" "$kafka/config/$name.properties"
 done
 mkdir -p "$kafka"/config/{kraft,monitoring}
-for name in server broker controller; do
-  keep "$source_dir/conf/kraft/$name.properties" "$kafka/config/kraft/$name.properties"
-done
 # Kafka 4 has these two files one folder higher.
 for name in broker controller; do
-  keep "$source_dir/conf/kraft/$name.properties" "$kafka/config/$name.properties"
+  for folder in config/kraft config; do
+    keep_with_data "$source_dir/conf/kraft/$name.properties" "$kafka/$folder/$name.properties" "kraft_data/$name"
+  done
 done
-# The quickstart of Kafka 3.9 names this file.
-keep "$source_dir/conf/kraft/server.properties" "$kafka/config/kraft/reconfig-server.properties"
+# The quickstart of Kafka 3.9 names the second file.
+for name in server reconfig-server; do
+  keep_with_data "$source_dir/conf/kraft/server.properties" "$kafka/config/kraft/$name.properties" kraft_data/combined
+done
 for file in "$source_dir"/conf/monitoring/*; do
   keep "$file" "$kafka/config/monitoring/$(basename "$file")"
 done

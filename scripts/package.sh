@@ -154,8 +154,10 @@ debian() {
   sed -i -e "s#$work##g" -e 's/^# \([A-Z][A-Za-z]*=\)/\1/' "$tree"/usr/lib/systemd/system/*.service
   # postinst makes what the services write to.
   rmdir "$opt"/{zookeeper,kafka}/logs
-  sed 's#^dataDir=.*#dataDir=/opt/zookeeper_data#; s# /tmp is only an example.*##' conf/zoo_sample.cfg > "$opt/zookeeper/conf/zoo.cfg"
-  sed -i 's#^log.dirs=.*#log.dirs=/opt/kafka_data#; s# /tmp is only an example.*##' "$opt/kafka/config/server.properties"
+  sed -i -e 's#=/tmp/zookeeper$#=/opt/zookeeper_data#; s#=/tmp/kafka-logs$#=/opt/kafka_data#' \
+    -e 's#=/tmp/kraft-\(.*\)-logs$#=/opt/kraft_data/\1#; s# /tmp is only an example.*##' \
+    "$opt/zookeeper/conf/zoo_sample.cfg" "$opt"/kafka/config/{,kraft/}*.properties
+  cp "$opt"/zookeeper/conf/{zoo_sample,zoo}.cfg
   for program in "$opt"/zookeeper/lib/*; do
     [ ! -e "$opt/kafka/libs/${program##*/}" ] || ln -f "$program" "$opt/kafka/libs/"
   done

@@ -75,7 +75,7 @@ def build_wheel(wheel_directory: str, config_settings: object = None, metadata_d
 
     with tempfile.TemporaryDirectory() as work:
         prefix = Path(work, "opt")
-        run("bash", "scripts/install.sh", "--prefix", prefix, "--binaries", binaries)
+        run("env", "STAGED=yes", "bash", "scripts/install.sh", "--prefix", prefix, "--binaries", binaries)
 
         host = run("rustc", "--print", "host-tuple").decode().strip()
         notice = Path(work, "NOTICE")

@@ -34,7 +34,7 @@ pub enum FormerDirs {
     InPlace,
     /// One is not mounted, or is no longer in `log.dirs`. So its logs may return.
     Away,
-    /// They have ended with their container.
+    /// They have ended with their container, or were emptied with `/tmp`.
     Erased,
 }
 

@@ -9,8 +9,13 @@ use crate::tool::DEFAULT_LOG_DIR;
 
 /// `zookeeper.connect` in the sample of `server.properties`.
 const SAMPLE_CONNECT: &str = "localhost:2181";
-/// `log.dirs` in that sample, and in the one of the Debian package.
+/// `log.dirs` in that sample before its installation, and in the one of the Debian package.
 const SAMPLE_LOG_DIRS: [&str; 2] = [DEFAULT_LOG_DIR, "/opt/kafka_data"];
+
+/// `install.sh` names a folder in its prefix.
+fn is_sample_log_dir(path: &str) -> bool {
+    path == DEFAULT_LOG_DIR || path.ends_with("/kafka_data")
+}
 
 fn is_absent(path: &Path) -> bool {
     path.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)
@@ -25,9 +30,9 @@ fn starts_at_boot(service: Service) -> bool {
 pub(super) fn is_unused(file: &ConfigFile, paths: &[String], ensemble: &Ensemble) -> bool {
     match file.kind {
         Kind::Broker => {
-            let has_data = SAMPLE_LOG_DIRS
-                .iter()
-                .any(|dir| !is_absent(&Path::new(dir).join("meta.properties")));
+            let own_dirs = file.data_folders().into_iter().map(|(_, path)| path);
+            let mut dirs = own_dirs.chain(SAMPLE_LOG_DIRS.map(str::to_owned));
+            let has_data = dirs.any(|dir| !is_absent(&Path::new(&dir).join("meta.properties")));
             is_sample_without_cluster(file, ensemble)
                 && !has_data
                 && !starts_at_boot(Service::Kafka)
@@ -45,7 +50,7 @@ pub(super) fn is_unused(file: &ConfigFile, paths: &[String], ensemble: &Ensemble
 /// Dead brokers leave their znodes, even if they have lost their disks.
 fn is_sample_without_cluster(file: &ConfigFile, ensemble: &Ensemble) -> bool {
     let is_sample = file.value("zookeeper.connect") == Some(SAMPLE_CONNECT)
-        && file.data_folders().iter().all(|(_, path)| SAMPLE_LOG_DIRS.contains(&path.as_str()));
+        && file.data_folders().iter().all(|(_, path)| is_sample_log_dir(path));
     is_sample && ensemble.tree.as_ref().is_some_and(|tree| tree.has_kafka == Some(false))
 }
 
@@ -86,6 +91,7 @@ mod tests {
             (SAMPLE_CONNECT, DEFAULT_LOG_DIR, Some(true), false),
             (SAMPLE_CONNECT, DEFAULT_LOG_DIR, None, false),
             (SAMPLE_CONNECT, "/opt/kafka_data", Some(false), true),
+            (SAMPLE_CONNECT, "/home/pi/kafka_data", Some(false), true),
             (SAMPLE_CONNECT, "/mnt/card", Some(false), false),
             ("pi2:2181", DEFAULT_LOG_DIR, Some(false), false),
         ] {

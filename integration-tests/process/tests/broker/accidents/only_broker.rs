@@ -1,4 +1,4 @@
-//! The only broker of a cluster, without the folder of its last run.
+//! The only broker of a cluster without the folder of its last run, and a broker whose folder was in `/tmp`.
 
 use super::*;
 use crate::full_disk::is_root;
@@ -82,4 +82,22 @@ fn only_broker_waits_after_a_change_of_log_dirs_until_the_loss_is_accepted() {
     fs::remove_dir_all(machines.aside()).unwrap();
     machines.start(1, &[&other]);
     machines.assert_records(&[1], 0);
+}
+
+#[test]
+fn partition_starts_empty_after_its_only_log_has_gone_with_tmp() {
+    let mut machines = Machines::new();
+    let folder = tempfile::tempdir_in("/tmp").unwrap();
+    let in_tmp = format!("log.dirs={}/logs", folder.path().display());
+    machines.start(2, &[]);
+    machines.start(1, &[&in_tmp]);
+    machines.create_topic(&[1]);
+    machines.stop(&[1]);
+
+    // The folder is new, as after a reboot.
+    fs::remove_dir_all(folder.path()).unwrap();
+    machines.start(1, &[&in_tmp]);
+    machines.written = 0;
+    machines.write(1);
+    machines.assert_records(&[1], 1);
 }

@@ -19,7 +19,7 @@ fn start() -> (Lab, [Process; 4]) {
     lab.edit_zookeeper_properties();
     lab.edit_server_properties("/opt/kafka/config/server-one.properties", &ONE);
     lab.edit_server_properties("/opt/kafka/config/server-two.properties", &TWO);
-    // The walkthrough leaves the folder as it is. A package has another one there.
+    // The walkthrough has Apache's folder.
     let server = "/opt/kafka/config/server.properties";
     lab.edit_server_properties(server, &["log.dirs=/tmp/kafka-logs"]);
     let zookeeper = lab.start("zookeeper-server-start.sh $KAFKA_HOME/config/zookeeper.properties");

@@ -58,9 +58,16 @@ impl Lab {
     pub(crate) fn mapped(&self, text: &str) -> String {
         let mut out = String::with_capacity(text.len());
         let mut rest = text;
+        let root = self.dir.path().to_string_lossy();
         'text: while let Some(first) = rest.chars().next() {
             // A path or a number counts only where a word begins.
             let inside = out.ends_with(|c: char| c.is_ascii_alphanumeric() || "./-_".contains(c));
+            // The installed files already name folders of this lab.
+            if !inside && let Some(later) = rest.strip_prefix(&*root) {
+                out.push_str(&root);
+                rest = later;
+                continue;
+            }
             for folder in FOLDERS.iter().filter(|_| !inside) {
                 if rest.starts_with(folder) {
                     write!(out, "{}/", self.path(folder.trim_end_matches('/')).display())

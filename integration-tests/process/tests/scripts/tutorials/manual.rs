@@ -22,6 +22,11 @@ fn one_machine_of_the_manual_has_no_finding_and_no_warning() {
     let [opt, hosts, log] = ["opt", "hosts", "pi.log"].map(|name| dir.path().join(name));
     std::fs::create_dir(&opt).unwrap();
     install(&opt);
+    // The machine has this installation in /opt.
+    for file in ["zookeeper/conf/zoo_sample.cfg", "kafka/config/server.properties"] {
+        let text = std::fs::read_to_string(opt.join(file)).unwrap();
+        std::fs::write(opt.join(file), text.replace(opt.to_str().unwrap(), "/opt")).unwrap();
+    }
     std::fs::write(&hosts, "127.0.0.1 localhost\n127.0.1.1 pi\n").unwrap();
     let net = Net::new(1).unwrap();
     let mounts = [(opt.as_path(), "/opt"), (hosts.as_path(), "/etc/hosts")];

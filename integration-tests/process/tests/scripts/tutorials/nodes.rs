@@ -125,7 +125,7 @@ fn folder_decides_whether_the_shipped_file_starts_a_node() {
     let text = text.replace(&lab.mapped(",CONTROLLER://localhost:9093"), "");
     for data in ["mkdir t-0", "printf 'version=0\\nbroker.id=0' > meta.properties"] {
         lab.run(&format!(
-            "rm -r /tmp/kafka-logs && mkdir /tmp/kafka-logs && cd /tmp/kafka-logs && {data}"
+            "rm -r /opt/kafka_data && mkdir /opt/kafka_data && cd /opt/kafka_data && {data}"
         ))
         .success();
         assert_refused(&text, "--standalone", "has data of a broker with ZooKeeper");
@@ -142,7 +142,7 @@ fn quickstarts_of_kafka_3_work_with_the_shipped_files() {
             option,
             &format!("config/kraft/{name}.properties"),
         ));
-        std::fs::remove_dir_all(lab.path("/tmp/kraft-combined-logs")).unwrap();
+        std::fs::remove_dir_all(lab.path("/opt/kraft_data/combined")).unwrap();
     }
 }
 

@@ -40,7 +40,7 @@ const CONSUME_OLD: &str = "kafka-console-consumer.sh --zookeeper localhost:2181 
 /// Installs both services and starts ZooKeeper.
 fn start_zookeeper() -> Lab {
     let lab = Lab::install();
-    lab.run("mkdir /opt/zookeeper_data").success();
+    lab.run("mkdir -p /opt/zookeeper_data").success();
     lab.write("/opt/zookeeper/conf/zoo.cfg", ZOO_CFG);
     let started = lab.run("/opt/zookeeper/bin/zkServer.sh start");
     let config = lab.mapped("Using config: /opt/zookeeper/bin/../conf/zoo.cfg\n");

@@ -326,6 +326,29 @@ fn installer_names_added_options_and_stops_for_a_restriction() {
 }
 
 #[test]
+fn installed_files_keep_their_data_next_to_the_installation() {
+    let dir = tempfile::tempdir().unwrap();
+    let prefix = dir.path().join("J\u{fc}rgen & Co");
+    fs::create_dir(&prefix).unwrap();
+    let mut install = Command::new(repo_root().join("scripts/install.sh"));
+    install.arg("--prefix").arg(&prefix).arg("--binaries").args(binary("zk-server").parent());
+    run(install, b"").success();
+
+    for (file, key, folder) in [
+        ("zookeeper/conf/zoo_sample.cfg", "dataDir", "zookeeper_data"),
+        ("kafka/config/zookeeper.properties", "dataDir", "zookeeper_data"),
+        ("kafka/config/server.properties", "log.dirs", "kafka_data"),
+        ("kafka/config/broker.properties", "log.dirs", "kraft_data/broker"),
+        ("kafka/config/kraft/controller.properties", "log.dirs", "kraft_data/controller"),
+        ("kafka/config/kraft/reconfig-server.properties", "log.dirs", "kraft_data/combined"),
+    ] {
+        let text = fs::read(prefix.join(file)).unwrap();
+        let settings = proto::java::properties::Properties::parse(file, &text).unwrap();
+        assert_eq!(settings.value(key), prefix.join(folder).to_str(), "{file}");
+    }
+}
+
+#[test]
 fn installer_finds_options_in_each_spelling() {
     let dir = tempfile::tempdir().unwrap();
     let script = dir.path().join("kafka/bin/kafka-server-start.sh");

@@ -11,6 +11,8 @@ use std::time::Duration;
 use harness::java_or_skip;
 use harness::proc::{binary, let_time_pass, run, wait_until};
 use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, ZkServer};
+use proto::zk::OpCode;
+use proto::zk::request::DeleteRequest;
 
 const JAVA: Kind = Kind::Java("3.9.5");
 
@@ -248,4 +250,70 @@ fn member_without_its_log_disk_has_no_vote_until_a_quorum_refills_it() {
     fs::rename(&shelf, &usb).unwrap();
     ensemble.start(1, Kind::Ours);
     assert!(ensemble.through(1, |client| client.synced("/new-0")).is_some());
+}
+
+/// Writes the znodes `/old-N` to member 1 while it runs standalone, and stops it.
+fn write_standalone(ensemble: &mut Ensemble, count: usize) {
+    let file = ensemble.write(1);
+    let text = fs::read_to_string(&file).unwrap();
+    let is_of_other = |line: &str| line.starts_with("server.") && !line.starts_with("server.1=");
+    let lines = Vec::from_iter(text.lines().filter(|line| !is_of_other(line)));
+    fs::write(&file, lines.join("\n")).unwrap();
+
+    ensemble.start_again(1, Kind::Ours);
+    ensemble.wait_mode(1, Some("standalone"));
+    create_all(ensemble, 1, "old", count);
+    ensemble.stop(1);
+}
+
+#[test]
+fn former_standalone_server_refuses_a_leader_that_lacks_its_znodes() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut ensemble = Ensemble::local(dir.path(), 3, 0);
+    write_standalone(&mut ensemble, 3);
+    for id in [2, 3] {
+        ensemble.start(id, Kind::Ours);
+    }
+    ensemble.wait_serving();
+    create_all(&ensemble, 2, "new", 5);
+
+    ensemble.start(1, Kind::Ours);
+    ensemble.wait_log(1, "the leader lacks 3 znode(s)");
+    assert_eq!(ensemble.mode(1), None);
+
+    // The owner takes the message's steps for this server's tree.
+    for id in [2, 3] {
+        ensemble.stop(id);
+        let data = ensemble.member_dir(id).join("data");
+        fs::rename(data.join("version-2"), data.join("former")).unwrap();
+    }
+    for id in [2, 3] {
+        ensemble.start(id, Kind::Ours);
+        ensemble.wait_mode(id, Some("follower"));
+    }
+    assert!(ensemble.through(3, |client| client.synced("/old-2")).is_some());
+}
+
+#[test]
+fn former_standalone_server_follows_a_leader_that_has_continued_its_tree() {
+    let dir = tempfile::tempdir().unwrap();
+    let ensemble = Ensemble::local(dir.path(), 3, 0);
+    let mut ensemble = ensemble.property("zookeeper.forceSnapshotSync", "true");
+    write_standalone(&mut ensemble, 3);
+    let data = |id| ensemble.member_dir(id).join("data");
+    ensemble.write(2);
+    let mut copy = Command::new("cp");
+    copy.arg("-a").arg(data(1).join("version-2")).arg(data(2));
+    run(copy, b"").success();
+
+    for id in [2, 3] {
+        ensemble.start(id, Kind::Ours);
+    }
+    ensemble.wait_serving();
+    let request = DeleteRequest { path: "/old-0", version: -1 };
+    ensemble.connect(2, 30_000).must(OpCode::Delete, &request);
+
+    ensemble.start(1, Kind::Ours);
+    ensemble.wait_mode(1, Some("follower"));
+    assert_eq!(files(&ensemble, 1, "dropped.outdated.").len(), 1);
 }

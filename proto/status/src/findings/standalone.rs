@@ -28,20 +28,21 @@ pub fn is_split(server: &Server, all: &[Server]) -> bool {
 
 /// Returns the finding about a standalone member. `name` is the subject of its sentence.
 ///
-/// Only the owner knows which tree matters, and a restart can drop this server's. So the command only saves the znodes.
+/// Only the owner knows which tree matters. So the command only saves the znodes.
 pub fn standalone_finding(name: &str, is_split: bool, cure: Cure<'_>) -> Finding {
     let (level, problem) = if is_split {
         (
             Level::Error,
             "apart from the other members: two trees of znodes accept writes. Stop its clients, and save its znodes with this \
              finding's command. To keep its tree, which has your topics if your brokers use it, stop the other members, rename \
-             their folders version-2, restart this server, and start the others one at a time. To drop its tree, only restart it",
+             their folders version-2, restart this server, and start the others one at a time. To drop its tree, stop it, rename \
+             its folder version-2, and start it",
         )
     } else {
         (
             Level::Warning,
             "although zoo.cfg lists it as a member. Save its znodes with this finding's command, and restart it before the others \
-             start. If they have run before, their tree replaces its own, unless you first rename their folders version-2",
+             start. If they have run before, it refuses their leader, unless you first rename their folders version-2",
         )
     };
     Rule::Standalone.finding(level, format!("{name} runs standalone, {problem}."), cure.format())

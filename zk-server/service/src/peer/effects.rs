@@ -7,9 +7,10 @@ use crate::core::Server;
 use crate::core::io::{FromQuorum, Input, Mode, Output, ToQuorum};
 use crate::extensions::report::{COVERED, DISK_FULL};
 use crate::ids::{Epoch, LinkId, SessionId, Zxid};
+use crate::image::Image;
 use crate::mutants::{self, Mutant};
 use crate::quorum::View;
-use crate::store::dropped::Replacement;
+use crate::store::dropped::{self, Replacement};
 use crate::store::orders::DiskOrder;
 use crate::tree::Database;
 use crate::tree::txn::Record;
@@ -61,10 +62,7 @@ impl Peer {
                 self.links.remove(&link);
                 out.push(PeerOutput::Close { link });
             }
-            Effect::Disk(order) => {
-                self.set_aside_before(&order, out);
-                self.send_disk_order(order, out);
-            }
+            Effect::Disk(order) => self.order_for_zab(order, out),
             Effect::Apply { zxid, record } => self.apply(zxid, record, out),
             Effect::Install(database) => self.install_database(database),
             Effect::InstallRestored { zxid } => self.install_restored(zxid, out),
@@ -179,21 +177,43 @@ impl Peer {
         self.divergence.is_checking = false;
     }
 
-    /// Keeps a copy of the znodes that a leader's TRUNC or SNAP takes away.
-    fn set_aside_before(&mut self, order: &DiskOrder, out: &mut Vec<PeerOutput>) {
-        let replacement = match order {
+    /// Passes an order on. Before a leader's TRUNC or SNAP takes znodes away, it keeps a copy of them, or ends the role.
+    fn order_for_zab(&mut self, order: DiskOrder, out: &mut Vec<PeerOutput>) {
+        let replacement = match &order {
             DiskOrder::SaveSnapshot(image) => Replacement::Snapshot(image.clone()),
             DiskOrder::Truncate { zxid } => Replacement::Truncation(*zxid),
-            _ => return,
+            _ => return self.send_disk_order(order, out),
         };
-        if !self.has_data() {
-            return;
-        }
 
-        if let Some(db) = self.database() {
-            let ours = db.image();
+        if self.has_data()
+            && let Some(ours) = self.database().map(Database::image)
+        {
+            if let Some(reason) = self.find_refusal(&ours, &replacement) {
+                return self.abandon_role(reason, out);
+            }
             self.send_disk_order(DiskOrder::SetAside { ours, replacement }, out);
         }
+        self.send_disk_order(order, out);
+    }
+
+    /// Returns the reason not to follow a leader that lacks the znodes of a former standalone server.
+    ///
+    /// Only a standalone server writes in epoch 0, and each leader's first synchronization raises the current epoch. So these
+    /// znodes were all acknowledged, and no quorum has decided against them.
+    fn find_refusal(&self, ours: &Image, replacement: &Replacement) -> Option<String> {
+        let is_newcomer = self.current_epoch == Epoch(0) && ours.0.zxid().epoch() == Epoch(0);
+        if !is_newcomer || self.learner().is_none() {
+            return None;
+        }
+
+        let lacking = dropped::count_lacking(&*ours.0, replacement);
+        (lacking > 0).then(|| {
+            format!(
+                "the leader lacks {lacking} znode(s) that this server has stored while it ran standalone, so this server does \
+                 not follow it. To keep this server's tree, stop the other members, rename their folders version-2, and start \
+                 them one at a time. To keep the leader's tree, stop this server, rename its folders version-2, and start it"
+            )
+        })
     }
 
     fn propose(&mut self, zxid: Zxid, record: Bytes, out: &mut Vec<PeerOutput>) {

@@ -47,15 +47,7 @@ pub(super) fn set_aside(
     ours: &dyn ImageSource,
     replacement: &Replacement,
 ) -> Result<Option<Dropped>, StoreError> {
-    let loss = match replacement {
-        Replacement::Snapshot(theirs) => compare(ours, &*theirs.0),
-        Replacement::Truncation(end) => Loss::count(ours, |node| match node.stat {
-            stat if stat.czxid > end.0 => Fate::Missing,
-            stat if stat.mzxid > end.0 => Fate::Changed,
-            _ => Fate::Kept,
-        }),
-    };
-
+    let loss = Loss::find(ours, replacement);
     if loss.lost == 0 {
         return Ok(None);
     }
@@ -63,8 +55,7 @@ pub(super) fn set_aside(
     let part = Part { whole: ours, paths: &loss.paths };
     let is_mostly_missing = loss.missing * 2 >= loss.total;
     let image: &dyn ImageSource = if is_mostly_missing { ours } else { &part };
-    // Clients that empty a queue may delete most znodes. One that both states have shows that they share their past.
-    let kind = if loss.may_be_outdated && loss.missing < loss.total {
+    let kind = if loss.is_outdated() {
         OUTDATED
     } else if is_mostly_missing {
         TREE
@@ -75,6 +66,12 @@ pub(super) fn set_aside(
     let path = cut::free_name(disk, dir, &format!("{DROPPED}{kind}.{:x}", ours.zxid()))?;
     snapshots.write_copy(image, &path)?;
     Ok(Some(Dropped { path, znodes: loss.lost, is_outdated: kind == OUTDATED }))
+}
+
+/// Counts the znodes of `ours` that `replacement` does not have as they are. A state that continues `ours` lacks none.
+pub(crate) fn count_lacking(ours: &dyn ImageSource, replacement: &Replacement) -> usize {
+    let loss = Loss::find(ours, replacement);
+    if loss.is_outdated() { 0 } else { loss.lost }
 }
 
 /// State of one of this server's znodes after the replacement.
@@ -96,6 +93,22 @@ struct Loss {
 }
 
 impl Loss {
+    fn find(ours: &dyn ImageSource, replacement: &Replacement) -> Self {
+        match replacement {
+            Replacement::Snapshot(theirs) => compare(ours, &*theirs.0),
+            Replacement::Truncation(end) => Self::count(ours, |node| match node.stat {
+                stat if stat.czxid > end.0 => Fate::Missing,
+                stat if stat.mzxid > end.0 => Fate::Changed,
+                _ => Fate::Kept,
+            }),
+        }
+    }
+
+    /// Clients that empty a queue may delete most znodes. One that both states have shows that they share their past.
+    fn is_outdated(&self) -> bool {
+        self.may_be_outdated && self.missing < self.total
+    }
+
     fn count(ours: &dyn ImageSource, mut fate: impl FnMut(&ImageNode<'_>) -> Fate) -> Self {
         let mut loss = Self::default();
         ours.nodes(&mut |node| {

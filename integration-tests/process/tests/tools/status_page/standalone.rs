@@ -14,6 +14,8 @@ use super::{findings, wait_finding};
 use crate::doctor::doctor;
 
 const RESTART: &str = "zkServer.sh --config \"$CONFIG\" restart";
+/// The arguments of `find` that put a member's data aside.
+const RENAME: &str = "-name version-2 -prune -execdir mv version-2 former ';'";
 
 /// A user's shell with ZooKeeper's scripts. It stops the server that they have started.
 struct Shell {
@@ -112,7 +114,9 @@ fn standalone_member_is_an_error_whose_cure_saves_its_znodes() {
     shell.run(&cure).success();
     assert_eq!(ensemble.mode(1).as_deref(), Some("standalone"));
 
-    // A second run, which finds a member, leaves the first copy as it is.
+    // The owner chooses the others' tree. A second run, which finds a member, leaves the first copy as it is.
+    shell.run("zkServer.sh --config \"$CONFIG\" stop").success();
+    shell.run(&format!("find \"$CONFIG\" {RENAME}")).success();
     shell.run(RESTART).success();
     ensemble.wait_mode(1, Some("follower"));
     shell.run(&cure).success();
@@ -134,8 +138,7 @@ fn steps_of_the_finding_keep_the_standalone_tree() {
 
     for id in [2, 3] {
         ensemble.stop(id);
-        let rename = "-name version-2 -prune -execdir mv version-2 former ';'";
-        shell.run(&format!("find '{}' {rename}", ensemble.member_dir(id).display())).success();
+        shell.run(&format!("find '{}' {RENAME}", ensemble.member_dir(id).display())).success();
     }
     shell.run(RESTART).success();
     for id in [2, 3] {

@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, UNIX_EPOCH};
 
 use broker_common::set_aside;
 use harness::broker::{BrokerConfig, RawKafka, create_on, fetch, metadata};
@@ -116,6 +117,47 @@ impl Pair {
         let all = report["findings"].as_array().unwrap().iter();
         all.filter(|one| one["id"] == "set-aside").cloned().collect()
     }
+}
+
+#[test]
+fn crash_after_a_truncation_does_not_bring_the_cleaners_offset_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let [old, new] = [0, 1].map(|id| {
+        BrokerConfig::new(&dir.path().join(id.to_string()), id, &zookeeper.connect_string(), &LINES)
+    });
+    let mut first = old.start();
+    write_alone(&old, new.start());
+    assert!(first.stop().success());
+
+    let checkpoint = old.log_dir().join("cleaner-offset-checkpoint");
+    let write_checkpoint = || {
+        let _ = fs::remove_file(&checkpoint);
+        fs::write(&checkpoint, "0\n1\norders 0 20\n").unwrap();
+    };
+    write_checkpoint();
+
+    // The new leader's records grow beyond the offset up to which the old one has compacted.
+    let _second = new.start();
+    await_state(&new, 1, 1);
+    (1000..1030).for_each(|number| append(&new, number));
+    let mut first = old.start();
+    await_state(&new, 1, 2);
+    first.kill();
+
+    // The crash has come before the next checkpoint, so the file is the one that the cut has found.
+    let cut = set_aside::list(&old.log_dir().join("orders-0")).unwrap().remove(0);
+    let note = fs::read_to_string(cut.path.join(set_aside::NOTE_FILE)).unwrap();
+    let time = note.lines().find_map(|line| line.strip_prefix("cleaner-offset-checkpoint="));
+    let (seconds, nanos) = time.expect(&note).split_once('.').unwrap();
+    let time = UNIX_EPOCH + Duration::new(seconds.parse().unwrap(), nanos.parse().unwrap());
+    write_checkpoint();
+    fs::File::open(&checkpoint).unwrap().set_modified(time).unwrap();
+
+    let mut first = old.start();
+    await_state(&new, 1, 2);
+    assert!(first.stop().success());
+    assert_eq!(fs::read_to_string(&checkpoint).unwrap(), "0\n1\norders 0 1\n");
 }
 
 #[test]

@@ -14,7 +14,7 @@ use std::path::Path;
 
 use broker_common::set_aside::{self, Cause, FOLDER, NOTE_FILE, Note};
 
-use crate::log::files::checkpoint::{HIGH_WATERMARK, RECOVERY_POINT, version_line};
+use crate::log::files::checkpoint::{CLEANED, HIGH_WATERMARK, RECOVERY_POINT, version_line};
 use crate::log::files::error::LogError;
 use crate::log::files::file;
 use crate::log::files::ops::with_descriptor;
@@ -128,7 +128,8 @@ fn write_cut(log: &mut Log, scope: &Scope, note: Note) -> io::Result<Prepared> {
     }
 
     // After a crash, a start has to recognize the checkpoints that this cut has outdated.
-    let outdated = [RECOVERY_POINT, HIGH_WATERMARK].map(|name| version_line(log.dir(), name));
+    let outdated =
+        [RECOVERY_POINT, HIGH_WATERMARK, CLEANED].map(|name| version_line(log.dir(), name));
     let mut text = note.to_text();
     text.extend(outdated.into_iter().flatten());
     file::write_plain(&written[0], text.as_bytes())?;

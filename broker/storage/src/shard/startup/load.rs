@@ -290,8 +290,10 @@ impl DirCheckpoints {
     fn job_for(&mut self, partition: TopicPartition, folder: PathBuf) -> std::io::Result<Job> {
         let offset_in = |offsets: &Offsets| offsets.get(&partition).copied().unwrap_or(0).max(0);
         let mut recovery_point = offset_in(&self.recovery_points);
+        let mut cleaned_to = self.cleaned.get(&partition).copied();
         if !self.clean {
             recovery_point = lower_to_cuts(&folder, checkpoint::RECOVERY_POINT, recovery_point);
+            cleaned_to = cleaned_to.map(|to| lower_to_cuts(&folder, checkpoint::CLEANED, to));
         }
         let log_start = self.take_log_start(&partition, &folder)?;
         let noted = self.stamp.and_then(|stamp| stamp.noted_in(&folder));
@@ -303,7 +305,7 @@ impl DirCheckpoints {
             log_start,
             recovery_point,
             high_watermark: noted.unwrap_or_else(|| offset_in(&self.high_watermarks)),
-            cleaned_to: self.cleaned.get(&partition).copied(),
+            cleaned_to,
             sole_isr_epoch: self
                 .sole_isr_epochs
                 .get(&partition)

@@ -1,10 +1,10 @@
 //! The choice of `dataDir` and `dataLogDir`: existing data decides, then the volumes.
 
-use proto::escape::shell_word;
 use proto_container::added_volume::{self, AfterDown, Relocation};
 use proto_container::mounts::Storage;
 use proto_container::{Host, Result, Settings, refuse};
 
+use super::log_move::COPIED;
 use super::mapping::Family;
 
 const OFFICIAL: &str = "/data";
@@ -43,24 +43,31 @@ impl Folders {
     }
 }
 
+/// The work that is due before the transaction logs are next to the snapshots in `data`.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct LogMove {
+    pub(super) data: String,
+    /// `None`: an earlier start has copied them, and has given up their former folder.
+    pub(super) from: Option<String>,
+}
+
 pub(super) fn choose(
     settings: &mut Settings,
     host: &dyn Host,
     family: Family,
     notes: &mut Vec<String>,
-) -> Result<()> {
+) -> Result<Option<LogMove>> {
     let chosen = choose_folders(settings, host, family, notes)?;
     refuse_unused_volume(&chosen, settings, host, family)?;
-    if settings.get("dataLogDir") != chosen.logs.as_deref() {
-        notes.extend(describe_logs_at_risk(&chosen, host));
-    }
+    let is_named = settings.get("dataLogDir") == chosen.logs.as_deref();
+    let log_move = plan_log_move(&chosen, is_named, host);
 
     match chosen.logs {
         Some(logs) => settings.set("dataLogDir", logs),
         None => settings.retain(|key| key != "dataLogDir"),
     }
     settings.set("dataDir", chosen.data);
-    Ok(())
+    Ok(log_move)
 }
 
 /// Ends the start if no variable names the data on an anonymous volume, and a first start would choose a volume of the user.
@@ -97,33 +104,30 @@ fn has_run(host: &dyn Host, data: &str) -> bool {
     host.exists(&format!("{data}/.why-history"))
 }
 
-/// Returns a warning if another image has left its logs on an anonymous volume.
-///
-/// The start is not refused, because owners answer a refusal with `compose down`, which loses those logs. A server that has started
-/// has paired its folders, and so notices that loss.
-fn describe_logs_at_risk(chosen: &Folders, host: &dyn Host) -> Option<String> {
-    let data = chosen.data.as_str();
-    let logs = chosen.log_dir();
-    // The server itself reports logs without snapshots, and logs in both folders.
-    let is_movable = has_data(host, data) && !has_files(host, data, "log.");
-    if !is_movable || !outlives_logs(host, data, logs) {
-        return None;
-    }
+fn has_copied_logs(host: &dyn Host, data: &str) -> bool {
+    host.exists(&format!("{data}/{COPIED}"))
+}
 
-    // No server sees a partial copy, and a second run replaces no newer logs. A running server would keep appending to the former log.
-    let from = shell_word(&format!("{logs}/version-2")).to_string();
-    let script = format!(
-        "cd {data} && ! ls version-2 | grep ^log && mkdir -p copied && cp -a {from}/log.* copied && sync && \
-         mv copied/log.* version-2 && rmdir copied && sync && mv {from} {from}.moved && sync && echo Moved",
-        data = shell_word(data)
-    );
-    Some(format!(
-        "Do not run `compose down` or remove this container yet. The transaction logs in {logs} are on an anonymous volume, which \
-         that leaves behind, and the snapshots in {data} lack the latest changes. To move the logs to your volume, run the \
-         following command with this container's name and its image. When that has printed Moved, start the container \
-         again: docker stop CONTAINER > /dev/null && docker run --rm --user 0 --volumes-from CONTAINER --entrypoint sh IMAGE -c {}",
-        shell_word(&script)
-    ))
+/// Returns the id by which a server of ours has paired this folder with its other one.
+fn read_pairing_id(host: &dyn Host, folder: &str) -> Option<Vec<u8>> {
+    let text = host.read(&format!("{folder}/version-2/pairing"))?;
+    text.split(|byte| *byte == b'\n').nth(1).map(<[u8]>::to_vec)
+}
+
+/// Plans the move of logs that another image has left on an anonymous volume, unless a variable names their folder.
+fn plan_log_move(chosen: &Folders, is_named: bool, host: &dyn Host) -> Option<LogMove> {
+    let data = chosen.data.as_str();
+    let Some(logs) = chosen.logs.as_deref().filter(|it| *it != data && has_files(host, it, "log."))
+    else {
+        return has_copied_logs(host, data).then(|| LogMove { data: data.to_owned(), from: None });
+    };
+
+    // The server itself reports logs without snapshots, logs in both folders, and those of another server.
+    let is_foreign =
+        read_pairing_id(host, logs).is_some_and(|id| read_pairing_id(host, data) != Some(id));
+    let is_movable = has_data(host, data) && !has_files(host, data, "log.") && !is_foreign;
+    (is_movable && !is_named && outlives_logs(host, data, logs))
+        .then(|| LogMove { data: data.to_owned(), from: Some(logs.to_owned()) })
 }
 
 fn choose_folders(
@@ -225,6 +229,9 @@ fn choose_log_dir(
         pairs.into_iter().filter(|(snapshots, _)| has_snapshots && !has_data(host, snapshots));
     if let Some((_, logs)) = others.find(|(_, logs)| has_files(host, logs, "log.")) {
         return Ok(Some(logs));
+    }
+    if has_copied_logs(host, data) {
+        return Ok(None);
     }
     if has_data(host, usual) || host.is_on_volume(usual) {
         return Ok((!outlives_logs(host, data, usual)).then_some(usual));

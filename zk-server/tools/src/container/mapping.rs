@@ -3,7 +3,8 @@
 use proto::java::properties::Properties;
 use proto_container::{Host, Plan, Refusal, Result, Settings, Variables, refuse};
 
-use super::{CONFIG_DIR, folders, keys, security};
+use super::folders::{self, LogMove};
+use super::{CONFIG_DIR, keys, security};
 
 pub(super) struct Start {
     /// The first data folder is `dataDir`.
@@ -11,6 +12,7 @@ pub(super) struct Start {
     pub(super) place: Place,
     /// Content of a new `myid`.
     pub(super) id: u64,
+    pub(super) log_move: Option<LogMove>,
 }
 
 /// The folder that has `zoo.cfg`.
@@ -52,6 +54,7 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
     let id = given_id.unwrap_or(1);
     let mut plan = Plan::default();
     let mut settings = Settings::default();
+    let mut log_move = None;
     let place = match find_mounted_folder(&variables, host) {
         Some(folder) => {
             let path = format!("{folder}/zoo.cfg");
@@ -67,7 +70,10 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
         }
         None => {
             settings = keys::read(&variables, &mut plan.notes)?;
-            add_files(&variables, host, id, &mut settings, &mut plan)?
+            let family = Family::find(&variables);
+            set_defaults(&variables, family, id, &mut settings);
+            log_move = folders::choose(&mut settings, host, family, &mut plan.notes)?;
+            add_files(&variables, host, &mut settings, &mut plan)?
         }
     };
 
@@ -86,7 +92,7 @@ pub(super) fn map(mut variables: Variables, host: &dyn Host) -> Result<Start> {
             plan.notes.push(note);
         }
     }
-    Ok(Start { plan, place, id })
+    Ok(Start { plan, place, id, log_move })
 }
 
 /// Debezium's image adds the members to a mounted file, and has a volume for the logs that it names.
@@ -174,13 +180,9 @@ fn find_mounted_folder(variables: &Variables, host: &dyn Host) -> Option<String>
 fn add_files(
     variables: &Variables,
     host: &dyn Host,
-    id: u64,
     settings: &mut Settings,
     plan: &mut Plan,
 ) -> Result<Place> {
-    let family = Family::find(variables);
-    set_defaults(variables, family, id, settings);
-    folders::choose(settings, host, family, &mut plan.notes)?;
     if variables.is_on("ZOO_ENABLE_PROMETHEUS_METRICS")? {
         let provider = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
         settings.set_default("metricsProvider.className", provider);

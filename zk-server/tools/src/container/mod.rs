@@ -3,17 +3,20 @@
 
 mod folders;
 mod keys;
+mod log_move;
 mod mapping;
 mod security;
 #[cfg(test)]
 mod tests;
 
 use std::convert::Infallible;
+use std::path::Path;
 use std::process::{Command, ExitCode};
 
 use proto_container::driver::{self, Container};
-use proto_container::{Host, Result};
+use proto_container::{Host, Refusal, Result};
 
+use folders::LogMove;
 use mapping::{Place, Start};
 
 /// Every container can write to `/dev/shm`, and passwords there reach no disk.
@@ -53,7 +56,16 @@ fn run(arguments: &[String]) -> Result<Infallible> {
 }
 
 fn prepare(mut start: Start, host: &dyn Host) -> Result<()> {
+    let mapped_notes = start.plan.notes.len();
     driver::prepare_folders(&mut start.plan, CONFIG_DIR, "version-2")?;
+    if let Some(log_move) = start.log_move.take() {
+        let mut notes = start.plan.notes.split_off(mapped_notes);
+        notes.push(move_logs(&log_move)?);
+        // The place of the logs decides the configuration.
+        start = mapping::map(driver::read_variables(), host)?;
+        start.plan.notes.extend(notes);
+    }
+
     match &start.place {
         Place::Memory => driver::create_private_folder(CONFIG_DIR)?,
         Place::Mounted(folder) => driver::create_link(folder, CONFIG_DIR)?,
@@ -78,4 +90,28 @@ fn prepare(mut start: Start, host: &dyn Host) -> Result<()> {
         driver::print_note(note);
     }
     Ok(())
+}
+
+/// Moves the transaction logs next to the snapshots, and returns a note about that.
+fn move_logs(LogMove { data, from }: &LogMove) -> Result<String> {
+    // The start is not refused, because owners answer a refusal with `compose down`, which loses those logs.
+    if let Some(logs) = from
+        && let Err(error) = log_move::copy_logs(Path::new(logs), Path::new(data))
+    {
+        return Ok(format!(
+            "Do not run `compose down` or remove this container yet: the transaction logs in {logs} are on an anonymous volume, \
+             and cannot be moved to {data}: {error}. Correct that, and restart the container."
+        ));
+    }
+
+    log_move::install_copies(from.as_deref().map(Path::new), Path::new(data)).map_err(|error| {
+        let copied = log_move::COPIED;
+        Refusal(format!(
+            "The transaction logs in {data}/{copied} cannot be moved to version-2: {error}."
+        ))
+    })?;
+    Ok(format!(
+        "The transaction logs were moved from an anonymous volume to {data}. To go back to the former image, set \
+         ZOO_DATA_LOG_DIR={data}."
+    ))
 }

@@ -3,6 +3,7 @@
 use proto_container::Variables;
 use proto_container::host::FakeHost;
 
+use super::folders::LogMove;
 use super::mapping::{Place, Start, map};
 
 /// A container of the image without further mounts.
@@ -136,21 +137,32 @@ fn existing_logs_are_found() {
 }
 
 #[test]
-fn logs_on_an_anonymous_volume_get_a_warning_at_each_start() {
+fn logs_on_an_anonymous_volume_are_moved_to_the_snapshots() {
     let confluent =
         ("ZOOKEEPER_CLIENT_PORT=1", "/var/lib/zookeeper/data", "/var/lib/zookeeper/log");
     for (lines, data, logs) in [("ZOO_MY_ID=1", "/data", "/datalog"), confluent] {
         let snapshots =
             || bare().with_volume(data).with_file(&format!("{data}/version-2/snapshot.0"), "");
         let host = snapshots().with_file(&format!("{logs}/version-2/log.1"), "");
-        let warning = format!("logs in {logs} are on an anonymous");
-        let warns = |lines: &str, host: &FakeHost| {
-            assert_file(lines, host, &format!("dataLogDir={logs}"));
-            start(lines, host).plan.notes.concat().contains(&warning)
-        };
-        assert!(warns(lines, &host));
-        assert!(!warns(&format!("{lines}\nZOO_DATA_LOG_DIR={logs}"), &host));
-        assert!(warns(lines, &host.with_file(&format!("{data}/.why-history"), "")));
+        let planned = |lines: &str, host: &FakeHost| start(lines, host).log_move;
+        let whole = || Some(LogMove { data: data.to_owned(), from: Some(logs.to_owned()) });
+        assert_file(lines, &host, &format!("dataLogDir={logs}"));
+        assert_eq!(planned(lines, &host), whole());
+        assert_eq!(planned(&format!("{lines}\nZOO_DATA_LOG_DIR={logs}"), &host), None);
+
+        // Copies count only after the former folder has been given up.
+        let copied = format!("{data}/logs.copied/log.1");
+        let host = host.with_file(&copied, "");
+        assert_eq!(planned(lines, &host), whole());
+        let interrupted = snapshots().with_file(&copied, "");
+        assert_file(lines, &interrupted, "!dataLogDir");
+        assert_eq!(
+            planned(lines, &interrupted),
+            Some(LogMove { data: data.to_owned(), from: None })
+        );
+
+        let foreign = host.with_file(&format!("{logs}/version-2/pairing"), "version 1\nid 7\n");
+        assert_eq!(planned(lines, &foreign), None);
 
         // The former server has created its folder, and has had no write.
         let unused = snapshots().with_file(&format!("{logs}/version-2"), "");

@@ -61,7 +61,7 @@ fn advice_brings_the_transaction_logs_to_the_added_volume() {
 }
 
 #[test]
-fn advice_brings_logs_of_the_former_image_to_the_volume_of_the_snapshots() {
+fn first_start_moves_logs_of_the_former_image_to_the_volume_of_the_snapshots() {
     let Some(engine) = Engine::new() else { return };
     let docker = engine.docker;
     let try_shell = |line: &str| run(docker.command(&["sh", "-c", line]), b"");
@@ -86,26 +86,11 @@ fn advice_brings_logs_of_the_former_image_to_the_volume_of_the_snapshots() {
     ask("swapped", "create /between");
     docker.shell("docker stop swapped");
 
-    // An owner who has not read the warning runs `compose down` and `up`. The snapshots alone would be an outdated tree.
-    let without_logs = try_shell(&format!("{start} --rm {image} 2>&1"));
-    let missing = "Transactions that this server has logged are missing";
-    assert!(!without_logs.status.success(), "{without_logs:?}");
-    assert!(without_logs.stdout.contains(missing), "{without_logs:?}");
-
-    // The owner copies the command from the log of a server that runs.
-    docker.shell("docker start swapped");
-    ask("swapped", "stat /between");
     let log = docker.shell("docker logs swapped 2>&1");
-    let (_, advice) = log.split_once("start the container again: ").unwrap();
-    let command = advice.lines().next().unwrap();
-    let command = command.replace("CONTAINER", "swapped").replace("IMAGE", image);
-    assert_eq!(docker.shell(&command), "Moved\n");
-    assert_eq!(docker.shell("docker inspect --format '{{.State.Running}}' swapped"), "false\n");
-
+    assert!(log.contains("set ZOO_DATA_LOG_DIR=/data."), "{log}");
     docker.shell("docker start swapped");
     ask("swapped", "create /after");
     docker.shell("docker stop swapped");
-    assert!(!try_shell(&command).status.success(), "the command has run twice");
 
     docker.shell(&format!("{start} --detach --name after-down {image}"));
     let listed = ask("after-down", "ls /");

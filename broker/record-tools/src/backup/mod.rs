@@ -40,6 +40,7 @@ mod brokers;
 mod census;
 mod committed;
 mod copy;
+mod cut;
 mod disks;
 mod error;
 mod generation;

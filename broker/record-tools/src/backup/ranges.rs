@@ -9,13 +9,14 @@ use proto::kafka::messages::list_offsets::{
 };
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto::kafka::{ErrorCode, Str};
+use proto_client::kafka_client::Connection;
 use proto_client::kafka_client::offsets::{EARLIEST, LATEST, TopicPartition};
 
 use super::brokers::{Brokers, call_fetch};
 use super::error::BackupError;
 use crate::shared::listing::is_stranded;
 
-const MAX_PARTITIONS_PER_REQUEST: usize = 2_000;
+pub(super) const MAX_PARTITIONS_PER_REQUEST: usize = 2_000;
 
 /// For each partition: from the first offset that a replica in sync has, to the high watermark.
 pub(super) type Ranges = HashMap<TopicPartition, Result<Range<i64>, BackupError>>;
@@ -137,10 +138,18 @@ fn by_topic<T>(questions: &Questions, entry: impl Fn(i32, i64) -> T) -> Vec<(Str
     topics.collect()
 }
 
-/// Returns the offsets of the partitions that the broker answers without an error. Makes one attempt.
 async fn list_offsets(
     brokers: &mut Brokers,
     broker: i32,
+    partitions: &[TopicPartition],
+    timestamp: i64,
+) -> Result<HashMap<TopicPartition, i64>, BackupError> {
+    ask_offsets(&brokers.connect(broker).await?, partitions, timestamp).await
+}
+
+/// Returns the offsets of the partitions that the broker answers without an error. Makes one attempt.
+pub(super) async fn ask_offsets(
+    broker: &Connection,
     partitions: &[TopicPartition],
     timestamp: i64,
 ) -> Result<HashMap<TopicPartition, i64>, BackupError> {
@@ -159,7 +168,7 @@ async fn list_offsets(
         ListOffsetsRequest { replica_id: -1, topics: topics.collect(), ..Default::default() };
 
     let mut offsets = HashMap::new();
-    for topic in brokers.connect(broker).await?.call(&request).await?.topics {
+    for topic in broker.call(&request).await?.topics {
         for answer in topic.partitions.iter().filter(|answer| answer.error_code.is_none()) {
             offsets.insert((topic.name.clone(), answer.partition_index), answer.offset);
         }

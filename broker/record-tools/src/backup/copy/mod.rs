@@ -23,7 +23,7 @@ use super::intact::Replicas;
 use super::manifest::{Backup, Partition, State, Topic};
 use super::ranges::{self, Ranges};
 use super::runs::{self, RunDetails};
-use super::{Options, census, group_offsets, prune, retention, segments, topic_list, verify};
+use super::{Options, census, cut, group_offsets, prune, retention, segments, topic_list, verify};
 use crate::shared::listing::is_stranded;
 use crate::shared::options::TopicFilter;
 use crate::shared::selection::Selection;
@@ -87,6 +87,8 @@ struct Run<'a> {
     groups: BTreeMap<Str, GroupOffsets>,
     share_groups: BTreeSet<String>,
     has_all_groups: bool,
+    /// The cluster has had a transactional producer.
+    has_transactions: bool,
     details: &'a mut RunDetails,
     pauses: Pauses,
     accepts_missed: bool,
@@ -202,6 +204,7 @@ async fn run_pass(
     let (warnings, failures): (Vec<_>, Vec<_>) =
         doubts.iter().partition(|(_, doubt)| census::is_warning(doubt, &metadata));
     let mut topics = metadata.topics;
+    let has_transactions = topics.iter().any(|topic| name_of(topic) == TRANSACTIONS_TOPIC);
     topics.retain(|topic| is_wanted(name_of(topic)) && name_of(topic) != TRANSACTIONS_TOPIC);
 
     // A topic that may exist although the metadata leaves it out is neither copied nor marked as deleted.
@@ -224,6 +227,7 @@ async fn run_pass(
         groups: BTreeMap::new(),
         share_groups: BTreeSet::new(),
         has_all_groups: false,
+        has_transactions,
         details,
         pauses: Pauses { since_save: Clock::start(), disk },
         accepts_missed: options.accept_missed,
@@ -357,6 +361,9 @@ impl Run<'_> {
             sources.extend(self.ok_or_report(name_of(topic), source));
             progress::advance(1);
         }
+        if self.has_transactions && self.failures == 0 {
+            self.end_between_commits(sources.iter_mut().chain(&mut offsets_topic).collect()).await;
+        }
         drop(step);
 
         let mut work = Work::default();
@@ -385,6 +392,35 @@ impl Run<'_> {
             None => {}
         }
         Ok(())
+    }
+
+    /// Moves the ends of all sources to a moment at which they split no transaction, or warns.
+    async fn end_between_commits(&mut self, sources: Vec<&mut Source>) {
+        let mut partitions = BTreeSet::new();
+        for source in sources.iter().filter(|source| !source.is_skipped) {
+            let has_broker = |index: &usize| !is_stranded(false, &source.replicas[*index].all);
+            let indexes = (0..source.ranges.len()).filter(has_broker);
+            partitions.extend(indexes.map(|index| source.partition(index)));
+        }
+        if partitions.len() < 2 {
+            return;
+        }
+
+        let Some(ends) = cut::find(self.brokers, &partitions).await else {
+            return progress::suspend(|| {
+                eprintln!(
+                    "The brokers have shown no moment without a commit. So a restore of this run may have its last transactions \
+                     in only some of their partitions."
+                );
+            });
+        };
+        for source in sources {
+            for (index, range) in (0..).zip(&mut source.ranges) {
+                if let (Some(range), Some(end)) = (range, ends.get(&(source.name.clone(), index))) {
+                    range.end = range.end.max(*end);
+                }
+            }
+        }
     }
 
     /// Ends the run in the manifest. Fails afterwards if the run has not copied everything.

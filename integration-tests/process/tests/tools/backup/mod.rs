@@ -5,6 +5,7 @@
     reason = "a test with real processes and files"
 )]
 
+mod busy;
 mod consumers;
 mod nights;
 mod share_groups;

@@ -235,7 +235,7 @@ impl Cluster {
     }
 }
 
-fn find_coordinator(client: &mut Client, id: &str) -> Option<i32> {
+pub(super) fn find_coordinator(client: &mut Client, id: &str) -> Option<i32> {
     let request = FindCoordinatorRequest { key: id.into(), key_type: 1, ..Default::default() };
     Some(client.ask(2, &request).ok()?.node_id)
 }

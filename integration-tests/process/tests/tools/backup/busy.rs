@@ -1,0 +1,120 @@
+//! Runs of `kafka-backup.sh` while the cluster changes under them.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use harness::broker::{BrokerConfig, Client, RawKafka, produce};
+use harness::proc::{Finished, wait_until};
+use harness::zk::ZkConfig;
+use proto::kafka::ErrorCode;
+use proto::kafka::messages::add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
+};
+use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
+use proto::records::{BatchBuilder, BatchOptions};
+
+use super::topic_faults::tool_in;
+use super::topics::{Cluster, find_coordinator};
+
+const BOOKINGS: &str = "bookings";
+const PARTITIONS: i32 = 4;
+
+/// Runs a tool in the folder of the broker.
+fn tool(broker: &BrokerConfig, line: &str) -> Finished {
+    let line = format!("kafka-{line} --bootstrap-server {}", broker.addr());
+    tool_in(broker.log_dir().parent().unwrap(), &line, "")
+}
+
+fn end_offsets(broker: &BrokerConfig, topic: &str) -> Vec<i64> {
+    let ends = tool(broker, &format!("get-offsets --topic {topic}")).success();
+    ends.lines().map(|line| line.rsplit_once(':').unwrap().1.parse().unwrap()).collect()
+}
+
+/// Commits transactions with one record in each partition, without a pause.
+fn book(mut cluster: Cluster, is_done: &AtomicBool) {
+    let coordinator = |client: &mut Client| find_coordinator(client, BOOKINGS);
+    let init = InitProducerIdRequest {
+        transactional_id: Some(BOOKINGS.into()),
+        transaction_timeout_ms: 900_000,
+        ..Default::default()
+    };
+    let init = cluster.call((1, &init), coordinator, |answer| answer.error_code);
+    let add = AddPartitionsToTxnRequest {
+        v3_and_below_transactional_id: BOOKINGS.into(),
+        v3_and_below_producer_id: init.producer_id,
+        v3_and_below_producer_epoch: init.producer_epoch,
+        v3_and_below_topics: vec![AddPartitionsToTxnTopic {
+            name: BOOKINGS.into(),
+            partitions: (0..PARTITIONS).collect(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+
+    for base_sequence in (0..5_000).take_while(|_| !is_done.load(Ordering::Relaxed)) {
+        cluster.call((1, &add), coordinator, |answer| {
+            let topic = &answer.results_by_topic_v3_and_below[0];
+            ErrorCode(topic.results_by_partition[0].partition_error_code)
+        });
+        for index in 0..PARTITIONS {
+            let mut batch = BatchBuilder::new(BatchOptions {
+                producer_id: init.producer_id,
+                producer_epoch: init.producer_epoch,
+                base_sequence,
+                transactional: true,
+                ..Default::default()
+            });
+            batch.append(1000, None, Some(b"booking"), [].into_iter());
+            let mut request = produce(BOOKINGS, -1, batch.build().unwrap());
+            request.transactional_id = Some(BOOKINGS.into());
+            request.topic_data[0].partition_data[0].index = index;
+            let leader = |client: &mut Client| client.leader(BOOKINGS, index).ok();
+            cluster.call((8, &request), leader, |answer| {
+                answer.responses[0].partition_responses[0].error_code
+            });
+        }
+        cluster.end_transaction(BOOKINGS, (init.producer_id, init.producer_epoch), true);
+    }
+}
+
+#[test]
+fn each_run_has_a_transaction_whole_or_not_at_all() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let lines = [
+        "transaction.state.log.replication.factor=1",
+        "transaction.state.log.min.isr=1",
+        "transaction.state.log.num.partitions=1",
+        // The records are from 1970.
+        "log.retention.ms=-1",
+    ];
+    let brokers = [1, 2].map(|id| {
+        let home = dir.path().join(id.to_string());
+        BrokerConfig::new(&home, id, &zookeeper.connect_string(), &lines)
+    });
+    let _running = brokers.each_ref().map(BrokerConfig::start);
+    let broker = &brokers[0];
+    let create = format!("topics --create --topic {BOOKINGS} --replica-assignment 1:2,2:1,1:2,2:1");
+    wait_until("the topic", || tool(broker, &create).status.success());
+    RawKafka::connect(broker.addr()).unwrap().await_leaders(BOOKINGS);
+
+    let is_done = AtomicBool::new(false);
+    let cluster = Cluster::new([(1, broker.addr()), (2, brokers[1].addr())].into());
+    let runs = std::thread::scope(|scope| {
+        scope.spawn(|| book(cluster, &is_done));
+        wait_until("the first commits", || end_offsets(broker, BOOKINGS)[0] > 4);
+        let runs = Vec::from_iter((0..12).map(|_| tool(broker, "backup --to backup")));
+        is_done.store(true, Ordering::Relaxed);
+        runs
+    });
+
+    // A machine that is very busy may show the tool no pause between two commits.
+    assert!(runs.iter().all(|run| run.status.success()), "{runs:?}");
+    let mut proven = (1..).zip(&runs).filter(|(_, run)| run.stderr.is_empty()).peekable();
+    assert!(proven.peek().is_some(), "{runs:?}");
+    for (number, _) in proven {
+        let restore = format!("--run {number} --restore {BOOKINGS} --as run{number} --execute");
+        tool(broker, &format!("backup --from backup {restore}")).success();
+        let ends = end_offsets(broker, &format!("run{number}"));
+        assert!(ends[0] > 0 && ends.iter().all(|end| *end == ends[0]), "run {number}: {ends:?}");
+    }
+}

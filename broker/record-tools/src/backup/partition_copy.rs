@@ -26,6 +26,8 @@ pub(super) struct PartitionCopy<'a> {
     pub(super) may_miss_tombstones: bool,
     /// offsets that the brokers have deleted before the backup had them
     pub(super) deleted: Vec<Range<i64>>,
+    /// Some of the copied offsets had no record.
+    pub(super) is_thinned: bool,
     /// an error of the brokers that has ended the copy; the batches before it stay
     pub(super) failure: Option<BackupError>,
 }
@@ -125,6 +127,7 @@ impl PartitionCopy<'_> {
         // The old formats do not count the records of a compressed message.
         let has_counts = || Batches::new(bytes).flatten().all(|one| one.header.magic >= 2);
         let is_thinned = records < offsets && has_counts();
+        self.is_thinned |= is_thinned;
         if is_thinned && std::mem::take(&mut self.may_miss_tombstones) {
             self.warn(
                 "the previous run is older than delete.retention.ms, so the backup may miss tombstones, and a restore may \

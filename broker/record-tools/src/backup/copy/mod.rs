@@ -12,7 +12,7 @@ use broker_common::clock::Clock;
 use broker_common::names::{self, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use proto::kafka::messages::metadata::MetadataResponseTopic;
 use proto::kafka::{ErrorCode, Str};
-use proto_client::kafka_client::offsets::TopicPartition;
+use proto_client::kafka_client::offsets::{LATEST, TopicPartition};
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::progress::{self, Unit};
 
@@ -32,6 +32,8 @@ use crate::shared::selection::Selection;
 const SAVE_INTERVAL_MS: u64 = 5_000;
 /// Passes of one run. Each deletion of a topic can make another one necessary.
 const MAX_PASSES: usize = 5;
+/// Further rounds of a pass, each of which copies the records that have arrived during the one before.
+const MAX_CATCH_UPS: usize = 3;
 
 /// Committed offsets by group and partition.
 type GroupOffsets = BTreeMap<String, BTreeMap<usize, i64>>;
@@ -89,6 +91,10 @@ struct Run<'a> {
     has_all_groups: bool,
     /// The cluster has had a transactional producer.
     has_transactions: bool,
+    /// the ends of the partitions in which this round has copied offsets that compaction had passed
+    thinned: BTreeMap<TopicPartition, i64>,
+    /// An earlier round has copied all topics.
+    is_catching_up: bool,
     details: &'a mut RunDetails,
     pauses: Pauses,
     accepts_missed: bool,
@@ -228,6 +234,8 @@ async fn run_pass(
         share_groups: BTreeSet::new(),
         has_all_groups: false,
         has_transactions,
+        thinned: BTreeMap::new(),
+        is_catching_up: false,
         details,
         pauses: Pauses { since_save: Clock::start(), disk },
         accepts_missed: options.accept_missed,
@@ -266,6 +274,7 @@ async fn run_pass(
     let are_topics_missing =
         failures.iter().any(|(_, doubt)| !matches!(doubt, BackupError::Hidden));
     run.copy_all(&topics, are_topics_missing).await?;
+    run.catch_up(&topics).await?;
     *misses = run.misses;
     run.finish()
 }
@@ -394,6 +403,35 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Copies the newest records too, as long as a compaction may have replaced a value by one beyond the run's end.
+    async fn catch_up(&mut self, topics: &[MetadataResponseTopic]) -> Result<(), BackupError> {
+        let mut rounds = 0;
+        while self.failures == 0 && self.misses == 0 && self.may_miss_keys().await {
+            if rounds == MAX_CATCH_UPS {
+                eprintln!(
+                    "The brokers compact faster than this run copies, so it may miss keys that were written during its last round."
+                );
+                break;
+            }
+            rounds += 1;
+            self.is_catching_up = true;
+            self.topics = 0;
+            self.copy_all(topics, false).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether a partition that had gaps in this round has grown beyond the round's end.
+    async fn may_miss_keys(&mut self) -> bool {
+        for (partition, copied) in std::mem::take(&mut self.thinned) {
+            let end = self.brokers.fetch_offset(&partition, LATEST).await;
+            if !end.is_ok_and(|end| end <= copied) {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Moves the ends of all sources to a moment at which they split no transaction, or warns.
     async fn end_between_commits(&mut self, sources: Vec<&mut Source>) {
         let mut partitions = BTreeSet::new();
@@ -509,7 +547,7 @@ impl Run<'_> {
 
         let is_skipped = name != OFFSETS_TOPIC
             && self.skipped.as_ref().is_some_and(|filter| filter.allows(name));
-        if is_skipped {
+        if is_skipped && !self.is_catching_up {
             progress::suspend(|| println!("{name} is saved without its records."));
         }
 

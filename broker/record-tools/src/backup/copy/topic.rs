@@ -60,6 +60,12 @@ impl Run<'_> {
         source: &mut Source,
         topic: &mut Topic,
     ) -> Result<(), BackupError> {
+        // The previous round has done this, and no tombstone that has arrived since can be purged yet.
+        let is_recent = now_ms() - topic.time_ms < source.tombstone_retention_ms;
+        if self.is_catching_up && is_recent {
+            return Ok(());
+        }
+
         for index in 0..topic.partitions.len() {
             if source.is_compacted {
                 self.prefetch(source, &topic.partitions, index, |known| known.tail.map(|_| 0))
@@ -325,10 +331,14 @@ impl Run<'_> {
                 && is_previous_run_old
                 && !source.is_compacted,
             deleted: Vec::new(),
+            is_thinned: false,
             failure: None,
         };
         copy.run(self.brokers, &mut writer, || self.pauses.is_due()).await?;
         let mut copied = writer.finish(&mut self.backup.unsynced)?;
+        if source.is_compacted && copy.is_thinned {
+            self.thinned.insert(source.partition(index), copy.range.end);
+        }
 
         let part = format!("{}-{index}", topic.name);
         if !source.is_skipped {

@@ -1,10 +1,13 @@
 //! Runs of `kafka-backup.sh` while the cluster changes under them.
 
+use std::io::Read;
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use harness::broker::{BrokerConfig, Client, RawKafka, produce};
-use harness::proc::{Finished, wait_until};
+use harness::proc::{Finished, binary, wait_until};
 use harness::zk::ZkConfig;
+use nix::fcntl::{FcntlArg, fcntl};
 use proto::kafka::ErrorCode;
 use proto::kafka::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
@@ -117,4 +120,53 @@ fn each_run_has_a_transaction_whole_or_not_at_all() {
         let ends = end_offsets(broker, &format!("run{number}"));
         assert!(ends[0] > 0 && ends.iter().all(|end| *end == ends[0]), "run {number}: {ends:?}");
     }
+}
+
+#[test]
+fn compaction_during_a_run_drops_no_key() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let lines = [
+        "log.cleanup.policy=compact",
+        "log.message.timestamp.type=LogAppendTime",
+        "log.roll.ms=50",
+        "log.cleaner.backoff.ms=50",
+        "log.cleaner.min.cleanable.ratio=0.01",
+    ];
+    let broker = BrokerConfig::new(&dir.path().join("1"), 1, &zookeeper.connect_string(), &lines);
+    let _running = broker.start();
+    let mut raw = RawKafka::connect(broker.addr()).unwrap();
+    let put = |raw: &mut RawKafka, key: &str, value: &str| {
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        batch.append(1000, Some(key.as_bytes()), Some(value.as_bytes()), [].into_iter());
+        assert_eq!(raw.append("table", batch.build().unwrap()).error_code, ErrorCode::NONE);
+    };
+    raw.await_leaders("table");
+    put(&mut raw, "price", "old price");
+    put(&mut raw, "name", "name");
+
+    // The tool names each skipped topic after it has read the ends, and these lines fill its pipe before it copies anything.
+    for number in 0..18 {
+        raw.await_leaders(&format!("skipped{number:0240}"));
+    }
+    let (mut output, pipe) = std::io::pipe().unwrap();
+    fcntl(&pipe, FcntlArg::F_SETPIPE_SZ(4096)).unwrap();
+    let line = format!("--to backup --skip-records skipped.* --bootstrap-server {}", broker.addr());
+    let mut command = Command::new(binary("kafka-tools"));
+    command.arg("kafka-backup").args(line.split(' ')).current_dir(dir.path().join("1"));
+    let mut run = command.stdout(pipe).spawn().unwrap();
+    drop(command);
+    output.read_exact(&mut [0]).unwrap();
+
+    put(&mut raw, "price", "new price");
+    wait_until("compaction", || {
+        put(&mut raw, "filler", "filler");
+        raw.read_to_end("table", 0)[0].0 > 0
+    });
+    output.read_to_end(&mut Vec::new()).unwrap();
+    assert!(run.wait().unwrap().success());
+
+    tool(&broker, "backup --from backup --restore table --as copy --execute").success();
+    let restored = raw.read_to_end("copy", 0);
+    assert!(restored.iter().any(|(_, value)| value.contains("price")), "{restored:?}");
 }

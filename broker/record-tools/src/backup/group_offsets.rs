@@ -99,6 +99,27 @@ pub(super) async fn plan(backup: &Backup, topics: &[&Topic]) -> Result<Plan, Bac
     Ok(Plan { commits, warnings: Vec::from_iter(describe_expiring(backup, oldest_commits)) })
 }
 
+/// Gives the topics that end at a cut the offsets that were committed at that moment. The coordinators were asked earlier, so their
+/// answers may lack the offsets of a transaction whose records the run has.
+pub(super) async fn align_with_log(backup: &mut Backup, cut_ms: i64) -> Result<(), BackupError> {
+    let log = backup.newest_generation(OFFSETS_TOPIC).filter(|log| log.time_ms == cut_ms);
+    let Some(log) = log else { return Ok(()) };
+    let logged = read_logged(backup, log).await?;
+
+    let topics = backup.manifest.topics.iter_mut().filter(|topic| topic.time_ms == cut_ms);
+    let mut topics = HashMap::<_, _>::from_iter(topics.map(|topic| (topic.name.clone(), topic)));
+    for ((group, name, index), commit) in &logged.commits {
+        if let Some(topic) = topics.get_mut(name.as_str())
+            && let Some(partition) = topic.partitions.get(*index as usize)
+            && !topic.share_groups.contains(group.as_str())
+        {
+            let offsets = topic.groups.entry(group.to_string()).or_default();
+            offsets.insert(*index as usize, commit.offset.min(partition.end_offset));
+        }
+    }
+    Ok(())
+}
+
 fn list_saved<'a>(topics: &[&'a Topic]) -> Vec<Saved<'a>> {
     let mut saved = Vec::new();
     for &topic in topics {

@@ -91,6 +91,8 @@ struct Run<'a> {
     has_all_groups: bool,
     /// The cluster has had a transactional producer.
     has_transactions: bool,
+    /// the moment between two commits at which this round has read all ends
+    cut_ms: Option<i64>,
     /// the ends of the partitions in which this round has copied offsets that compaction had passed
     thinned: BTreeMap<TopicPartition, i64>,
     /// An earlier round has copied all topics.
@@ -234,6 +236,7 @@ async fn run_pass(
         share_groups: BTreeSet::new(),
         has_all_groups: false,
         has_transactions,
+        cut_ms: None,
         thinned: BTreeMap::new(),
         is_catching_up: false,
         details,
@@ -275,6 +278,9 @@ async fn run_pass(
         failures.iter().any(|(_, doubt)| !matches!(doubt, BackupError::Hidden));
     run.copy_all(&topics, are_topics_missing).await?;
     run.catch_up(&topics).await?;
+    if let Some(cut_ms) = run.cut_ms {
+        group_offsets::align_with_log(run.backup, cut_ms).await?;
+    }
     *misses = run.misses;
     run.finish()
 }
@@ -370,6 +376,7 @@ impl Run<'_> {
             sources.extend(self.ok_or_report(name_of(topic), source));
             progress::advance(1);
         }
+        self.cut_ms = None;
         if self.has_transactions && self.failures == 0 {
             self.end_between_commits(sources.iter_mut().chain(&mut offsets_topic).collect()).await;
         }
@@ -452,7 +459,9 @@ impl Run<'_> {
                 );
             });
         };
+        let cut_ms = *self.cut_ms.insert(now_ms());
         for source in sources {
+            source.time_ms = cut_ms;
             for (index, range) in (0..).zip(&mut source.ranges) {
                 if let (Some(range), Some(end)) = (range, ends.get(&(source.name.clone(), index))) {
                     range.end = range.end.max(*end);

@@ -9,14 +9,19 @@ use harness::proc::{Finished, binary, wait_until};
 use harness::zk::ZkConfig;
 use nix::fcntl::{FcntlArg, fcntl};
 use proto::kafka::ErrorCode;
+use proto::kafka::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use proto::kafka::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
 };
+use proto::kafka::messages::find_coordinator::FindCoordinatorRequest;
 use proto::kafka::messages::init_producer_id::InitProducerIdRequest;
+use proto::kafka::messages::txn_offset_commit::{
+    TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
 use proto::records::{BatchBuilder, BatchOptions};
 
 use super::topic_faults::tool_in;
-use super::topics::{Cluster, find_coordinator};
+use super::topics::{Cluster, find_coordinator, manifest};
 
 const BOOKINGS: &str = "bookings";
 const PARTITIONS: i32 = 4;
@@ -32,7 +37,40 @@ fn end_offsets(broker: &BrokerConfig, topic: &str) -> Vec<i64> {
     ends.lines().map(|line| line.rsplit_once(':').unwrap().1.parse().unwrap()).collect()
 }
 
-/// Commits transactions with one record in each partition, without a pause.
+/// Adds an offset of the group `BOOKINGS` to the open transaction.
+fn add_offset(cluster: &mut Cluster, (producer_id, producer_epoch): (i64, i16), offset: i64) {
+    let add = AddOffsetsToTxnRequest {
+        transactional_id: BOOKINGS.into(),
+        producer_id,
+        producer_epoch,
+        group_id: BOOKINGS.into(),
+        ..Default::default()
+    };
+    let partition =
+        TxnOffsetCommitRequestPartition { committed_offset: offset, ..Default::default() };
+    let commit = TxnOffsetCommitRequest {
+        transactional_id: BOOKINGS.into(),
+        group_id: BOOKINGS.into(),
+        producer_id,
+        producer_epoch,
+        topics: vec![TxnOffsetCommitRequestTopic {
+            name: BOOKINGS.into(),
+            partitions: vec![partition],
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+
+    let find = FindCoordinatorRequest { key: BOOKINGS.into(), ..Default::default() };
+    let of_group =
+        |client: &mut Client| Some(client.ask(2, &find).ok()?.node_id).filter(|id| *id >= 0);
+    let of_transaction =
+        |client: &mut Client| of_group(client).and(find_coordinator(client, BOOKINGS));
+    cluster.call((1, &add), of_transaction, |answer| answer.error_code);
+    cluster.call((1, &commit), of_group, |answer| answer.topics[0].partitions[0].error_code);
+}
+
+/// Commits transactions with one record in each partition and their number as an offset, without a pause.
 fn book(mut cluster: Cluster, is_done: &AtomicBool) {
     let coordinator = |client: &mut Client| find_coordinator(client, BOOKINGS);
     let init = InitProducerIdRequest {
@@ -75,8 +113,18 @@ fn book(mut cluster: Cluster, is_done: &AtomicBool) {
                 answer.responses[0].partition_responses[0].error_code
             });
         }
-        cluster.end_transaction(BOOKINGS, (init.producer_id, init.producer_epoch), true);
+
+        let producer = (init.producer_id, init.producer_epoch);
+        add_offset(&mut cluster, producer, i64::from(base_sequence) + 1);
+        cluster.end_transaction(BOOKINGS, producer, true);
     }
+}
+
+/// Returns the offset of the group in the last run.
+fn read_saved_offset(broker: &BrokerConfig) -> Option<i64> {
+    let manifest = manifest(&broker.log_dir().with_file_name("backup"));
+    let topic = manifest["topics"].as_array()?.iter().find(|topic| topic["name"] == BOOKINGS)?;
+    topic["groups"][BOOKINGS]["0"].as_i64()
 }
 
 #[test]
@@ -87,6 +135,7 @@ fn each_run_has_a_transaction_whole_or_not_at_all() {
         "transaction.state.log.replication.factor=1",
         "transaction.state.log.min.isr=1",
         "transaction.state.log.num.partitions=1",
+        "offsets.topic.num.partitions=1",
         // The records are from 1970.
         "log.retention.ms=-1",
     ];
@@ -105,20 +154,22 @@ fn each_run_has_a_transaction_whole_or_not_at_all() {
     let runs = std::thread::scope(|scope| {
         scope.spawn(|| book(cluster, &is_done));
         wait_until("the first commits", || end_offsets(broker, BOOKINGS)[0] > 4);
-        let runs = Vec::from_iter((0..12).map(|_| tool(broker, "backup --to backup")));
+        let back_up = |_| (tool(broker, "backup --to backup"), read_saved_offset(broker));
+        let runs = Vec::from_iter((0..12).map(back_up));
         is_done.store(true, Ordering::Relaxed);
         runs
     });
 
     // A machine that is very busy may show the tool no pause between two commits.
-    assert!(runs.iter().all(|run| run.status.success()), "{runs:?}");
-    let mut proven = (1..).zip(&runs).filter(|(_, run)| run.stderr.is_empty()).peekable();
+    assert!(runs.iter().all(|(run, _)| run.status.success()), "{runs:?}");
+    let mut proven = (1..).zip(&runs).filter(|(_, (run, _))| run.stderr.is_empty()).peekable();
     assert!(proven.peek().is_some(), "{runs:?}");
-    for (number, _) in proven {
+    for (number, (_, offset)) in proven {
         let restore = format!("--run {number} --restore {BOOKINGS} --as run{number} --execute");
         tool(broker, &format!("backup --from backup {restore}")).success();
         let ends = end_offsets(broker, &format!("run{number}"));
         assert!(ends[0] > 0 && ends.iter().all(|end| *end == ends[0]), "run {number}: {ends:?}");
+        assert_eq!(*offset, Some(ends[0]), "run {number}");
     }
 }
 

@@ -240,7 +240,7 @@ pub(super) fn find_coordinator(client: &mut Client, id: &str) -> Option<i32> {
     Some(client.ask(2, &request).ok()?.node_id)
 }
 
-fn manifest(backup: &Path) -> Value {
+pub(super) fn manifest(backup: &Path) -> Value {
     serde_json::from_slice(&fs::read(backup.join("manifest.json")).unwrap()).unwrap()
 }
 

@@ -20,7 +20,6 @@ use broker_common::node::storage::read_folder;
 use nix::fcntl::FlockArg;
 use nix::unistd::geteuid;
 use proto_runtime::format::local_time::LocalTime;
-use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::folders;
 use proto_runtime::process::progress::{self, Unit};
 
@@ -128,7 +127,7 @@ fn plan_logs<'a>(
     let _step = progress::begin("Verifying the backup", None, Unit::Bytes);
     let mut chosen = Chosen::new();
     for topic in topics {
-        let retention = defaults.retention_of(topic, now_ms());
+        let retention = defaults.retention_of(topic);
         let mut expired = 0;
         for (index, partition) in topic.partitions.iter().enumerate() {
             if options.broker_id.is_none_or(|id| partition.replicas.contains(&id)) {

@@ -85,7 +85,7 @@ impl<'a> RestoredLog<'a> {
             self.expected.count(&batch, choose_segment(&self.expected, header));
 
             // Retention deletes only from the start of a log.
-            is_expired &= retention.is_expired(header, later_bytes);
+            is_expired &= retention.is_expired(later_bytes);
             if is_expired && !header.is_control() {
                 self.expired_records +=
                     i64::from(header.count).min(header.next_offset() - self.start);

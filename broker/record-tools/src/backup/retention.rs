@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use proto::records::BatchHeader;
-
 use super::manifest::Topic;
 use super::runs::RunDetails;
 
 const TIME_KEY: &str = "retention.ms";
 const SIZE_KEY: &str = "retention.bytes";
 const POLICY_KEY: &str = "cleanup.policy";
+/// Restored records stay for one more retention time. One below this ends before a user has looked at them.
+pub(super) const SHORT_RETENTION_MS: u64 = 3_600_000;
 /// The keys of a topic that decide, with Kafka's defaults.
 pub(super) const DEFAULTS: [(&str, &str); 3] =
     [(TIME_KEY, "604800000"), (SIZE_KEY, "-1"), (POLICY_KEY, "delete")];
@@ -29,27 +29,26 @@ impl Defaults {
         Self(values)
     }
 
-    pub(super) fn retention_of(&self, topic: &Topic, now_ms: i64) -> Retention {
+    pub(super) fn retention_of(&self, topic: &Topic) -> Retention {
         let text = |key: &str| topic.configs.get(key).or(self.0.get(key));
         let is_deleting = text(POLICY_KEY).is_some_and(|policy| policy.contains("delete"));
         let limit = |key| if is_deleting { text(key)?.trim().parse().ok() } else { None };
-        Retention { max_age_ms: limit(TIME_KEY), max_bytes: limit(SIZE_KEY), now_ms }
+        let max_age_ms = limit(TIME_KEY).filter(|ms| *ms < SHORT_RETENTION_MS);
+        Retention { max_age_ms, max_bytes: limit(SIZE_KEY) }
     }
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct Retention {
+    /// set if it is short
     max_age_ms: Option<u64>,
     max_bytes: Option<u64>,
-    now_ms: i64,
 }
 
 impl Retention {
-    /// Whether a batch may be deleted, if the log has `later_bytes` after it.
-    pub(super) fn is_expired(self, header: &BatchHeader, later_bytes: u64) -> bool {
-        let age_ms = u64::try_from(self.now_ms.saturating_sub(header.max_timestamp)).unwrap_or(0);
-        let is_old = header.max_timestamp >= 0 && self.max_age_ms.is_some_and(|max| age_ms > max);
-        is_old || self.max_bytes.is_some_and(|max| later_bytes >= max)
+    /// Whether a batch may soon be deleted, if the log has `later_bytes` after it.
+    pub(super) fn is_expired(self, later_bytes: u64) -> bool {
+        self.max_age_ms.is_some() || self.max_bytes.is_some_and(|max| later_bytes >= max)
     }
 
     /// Names the limits, and their sources.

@@ -104,7 +104,11 @@ impl Suspended {
             if exceeded.is_some() || values.contains_key(POLICY) {
                 values.insert(key, "-1".to_owned());
             }
-            if let Some(limit) = exceeded {
+
+            let is_soon = |limit: &i64| {
+                key != "retention.ms" || *limit < super::retention::SHORT_RETENTION_MS as i64
+            };
+            if let Some(limit) = exceeded.filter(is_soon) {
                 warnings.push(format!(
                     "the brokers will delete the restored records beyond {key}={limit}. Add --config {key}=-1 to keep them."
                 ));
@@ -158,6 +162,12 @@ mod tests {
             assert_eq!(suspend(&[(key, own)]).values[key], during);
             assert!(keys().any(|known| known == key));
         }
+    }
+
+    #[test]
+    fn old_records_get_no_warning_under_a_long_retention() {
+        let configs = [("retention.ms".to_owned(), "604800000".to_owned())].into_iter().collect();
+        assert!(Suspended::new(&configs, &[DEMANDS], 2, 1 << 40).warnings.is_empty());
     }
 
     #[test]

@@ -71,8 +71,8 @@ impl Preparation {
         }
 
         self.notes.push(
-            "The brokers delete restored records that are older than their retention, or that exceed a log.dir.limit on these disks. \
-             The backup keeps them."
+            "The brokers delete restored records after one more retention time, or at once if they exceed a log.dir.limit on these \
+             disks. The backup keeps them."
                 .into(),
         );
         for n in 0..self.machines.len() {

@@ -21,6 +21,8 @@ pub struct RunRecord {
     pub ends_with_container: bool,
     /// The mount point above each of the directories. Empty if that is unknown.
     pub mounts: Vec<String>,
+    /// The path of each of the directories within its file system. Empty if that is unknown.
+    pub sources: Vec<String>,
     /// For each of the directories, the identity of its topmost folder in `/tmp`. Empty unless all lie there.
     pub tmp_folders: Vec<String>,
     /// Some partitions wait for a disk that an earlier run had.
@@ -38,6 +40,9 @@ impl RunRecord {
         }
         if !self.mounts.is_empty() {
             json["mounts"] = self.mounts.clone().into();
+        }
+        if !self.sources.is_empty() {
+            json["sources"] = self.sources.clone().into();
         }
         if !self.tmp_folders.is_empty() {
             json["tmp_folders"] = self.tmp_folders.clone().into();
@@ -59,6 +64,7 @@ impl RunRecord {
             log_dirs: texts("log_dirs")?,
             ends_with_container: json["ends_with_container"] == true,
             mounts: texts("mounts").unwrap_or_default(),
+            sources: texts("sources").unwrap_or_default(),
             tmp_folders: texts("tmp_folders").unwrap_or_default(),
             awaits_disk: json["awaits_disk"] == true,
         })
@@ -225,6 +231,7 @@ mod tests {
             log_dirs: vec!["/mnt/\"usb\"".into()],
             ends_with_container: true,
             mounts: vec!["/mnt".into()],
+            sources: vec!["/usb".into()],
             tmp_folders: vec!["12 34".into()],
             awaits_disk: true,
         };

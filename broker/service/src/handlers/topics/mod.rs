@@ -165,6 +165,14 @@ pub(super) async fn create(
     partitions: BTreeMap<i32, Vec<i32>>,
     configs: &TopicOverrides,
 ) -> Result<TopicAssignment, Refusal> {
+    // A disk that is mounted later would hide the only copy of the new topic's records.
+    let awaits_disk =
+        broker.replicas.inventory().is_some_and(|inventory| inventory.may_await_disk());
+    if awaits_disk && broker.metadata.load().nodes.len() == 1 {
+        let why = "The only broker waits for its disk. Mount that, or run kafka-recover.sh.";
+        return Err(Refusal::new(ErrorCode::KAFKA_STORAGE_ERROR, why));
+    }
+
     let partitions = partitions
         .into_iter()
         .map(|(index, replicas)| (index, Assignment { replicas, ..Assignment::default() }));

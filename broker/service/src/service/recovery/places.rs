@@ -24,9 +24,9 @@ fn unescape(path: &str) -> PathBuf {
     ESCAPES.iter().fold(path.to_owned(), |text, (from, to)| text.replace(from, to)).into()
 }
 
-/// Returns the point of the mount that has `dir`. A folder that is mounted onto itself, as by systemd's `ReadWritePaths`, does not
-/// count.
-fn find_mount_point(table: &[MountInfo], dir: &Path) -> Option<String> {
+/// Returns the point of the mount that has `dir`, and the path of `dir` within that file system. A folder that is mounted onto
+/// itself, as by systemd's `ReadWritePaths`, does not count.
+fn find_mount(table: &[MountInfo], dir: &Path) -> Option<(String, String)> {
     let mut above = Vec::new();
     for mount in table {
         let point = unescape(&mount.mount_point.to_string_lossy());
@@ -39,7 +39,14 @@ fn find_mount_point(table: &[MountInfo], dir: &Path) -> Option<String> {
     // The sort is stable, so the last of several mounts at one point stays last.
     above.sort_by_key(|(point, _)| point.components().count());
     above.dedup_by(|(_, later), (_, earlier)| later == earlier);
-    Some(above.pop()?.0.display().to_string())
+    let (point, (_, source)) = above.pop()?;
+    Some((point.display().to_string(), source.display().to_string()))
+}
+
+/// Whether a bound folder now lies below the bare mount point of its former disk, as `/mnt/ssd/kafka` does for `/kafka`.
+fn is_below_bare_mount(source: &str, former: &str) -> bool {
+    let source = Path::new(source);
+    source != Path::new(former) && source.ends_with(former.trim_start_matches('/'))
 }
 
 fn read_table() -> Vec<MountInfo> {
@@ -75,8 +82,8 @@ fn is_tmp_emptied(record: &RunRecord) -> bool {
 /// Adds the places of its directories to a record.
 pub(super) fn add_to(mut record: RunRecord) -> RunRecord {
     let table = read_table();
-    let mounts = record.log_dirs.iter().map(|dir| find_mount_point(&table, Path::new(dir)));
-    record.mounts = mounts.collect::<Option<_>>().unwrap_or_default();
+    let mounts = record.log_dirs.iter().map(|dir| find_mount(&table, Path::new(dir)));
+    (record.mounts, record.sources) = mounts.collect::<Option<_>>().unwrap_or_default();
 
     let places = record.log_dirs.iter().zip(&record.mounts);
     let folders = places.map(|(dir, point)| identify(&find_tmp_folder(dir, point)?).ok());
@@ -86,13 +93,15 @@ pub(super) fn add_to(mut record: RunRecord) -> RunRecord {
 
 /// Compares the record of the last run with the machine, and with the present `log.dirs`.
 pub(super) fn find_former_dirs(record: &RunRecord, log_dirs: &[String]) -> FormerDirs {
-    if !record.awaits_disk && is_tmp_emptied(record) {
-        return FormerDirs::Erased;
-    }
-
     let table = read_table();
-    let has_other_mount = record.log_dirs.iter().zip(&record.mounts).any(|(dir, former)| {
-        find_mount_point(&table, Path::new(dir)).is_some_and(|point| point != *former)
+    let has_other_mount = record.log_dirs.iter().enumerate().any(|(index, dir)| {
+        find_mount(&table, Path::new(dir)).is_some_and(|(point, source)| {
+            record.mounts.get(index).is_some_and(|former| point != *former)
+                || record
+                    .sources
+                    .get(index)
+                    .is_some_and(|former| is_below_bare_mount(&source, former))
+        })
     });
 
     // A new container may name its folder after itself, in a new volume.
@@ -102,7 +111,12 @@ pub(super) fn find_former_dirs(record: &RunRecord, log_dirs: &[String]) -> Forme
     let is_left_out = |dir: &Path| !present.iter().any(|own| own == dir) && may_have_logs(dir);
     let has_other_dirs = record.log_dirs.iter().map(Path::new).any(is_left_out);
 
-    if record.awaits_disk || has_other_mount || has_other_dirs {
+    // A folder that was moved out of `/tmp` is gone from there too, so a changed `log.dirs` counts first.
+    if record.awaits_disk || has_other_dirs {
+        FormerDirs::Away
+    } else if is_tmp_emptied(record) {
+        FormerDirs::Erased
+    } else if has_other_mount {
         FormerDirs::Away
     } else {
         FormerDirs::InPlace

@@ -349,6 +349,12 @@ impl Inventory {
         self.missing.lock().contains(partition)
     }
 
+    /// Whether logs are missing although all directories work. One of those may then be a bare mount point.
+    pub fn may_await_disk(&self) -> bool {
+        let has_missing = !self.missing.lock().is_empty();
+        has_missing && !self.has_offline_dir()
+    }
+
     /// Returns the log directories that may have lost records, until [`Self::settle`] has recorded that. Waits for the disk.
     pub fn unsettled_dirs(&self) -> Vec<PathBuf> {
         let disks = self.disks();

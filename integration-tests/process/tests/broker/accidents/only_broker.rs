@@ -34,6 +34,8 @@ impl Machines {
             batch.append(1_700_000_000_000, None, Some(b"hidden"), std::iter::empty());
             let answer = self.client(1).append(TOPIC, batch.build().unwrap());
             assert_ne!(answer.error_code, ErrorCode::NONE);
+            let created = self.tool("kafka-topics --create --topic other");
+            assert!(created.stdout.contains("waits for its disk"), "{created:?}");
             if !is_last {
                 self.stop(&[1]);
             }
@@ -62,6 +64,47 @@ fn only_broker_waits_for_a_disk_that_is_not_mounted() {
     machines.start(1, &[]);
     machines.write(1);
     machines.assert_records(&[1], 11);
+}
+
+/// A container's volume is such a folder.
+#[test]
+fn only_broker_waits_for_the_disk_of_a_bound_folder() {
+    if !is_root() {
+        return;
+    }
+    let mut machines = Machines::new();
+    let (ssd, point) = (machines.aside(), machines.disk(1));
+    for folder in [&ssd, &point] {
+        fs::create_dir_all(folder).unwrap();
+    }
+    let bind = || {
+        fs::create_dir(ssd.join("kafka")).unwrap();
+        Mount::new(&ssd.join("kafka"), &point)
+    };
+
+    let mut mount = Command::new("mount");
+    mount.args(["-t", "tmpfs", "ssd"]).arg(&ssd);
+    run(mount, b"").success();
+    let mounts = (Mount(ssd.clone()), bind());
+    machines.add_replicas(&[1]);
+    machines.stop(&[1]);
+    drop(mounts);
+
+    let _without_disk = bind();
+    machines.assert_only_broker_waits(&[]);
+    machines.stop(&[1]);
+}
+
+#[test]
+fn only_broker_waits_for_a_folder_that_was_moved_out_of_tmp() {
+    let mut machines = Machines::new();
+    let folder = tempfile::tempdir_in("/tmp").unwrap();
+    machines.start(1, &[&format!("log.dirs={}/logs", folder.path().display())]);
+    machines.create_topic(&[1]);
+    machines.stop(&[1]);
+
+    fs::remove_dir_all(folder.path()).unwrap();
+    machines.assert_only_broker_waits(&[]);
 }
 
 #[test]

@@ -6,6 +6,7 @@ pub mod console;
 pub mod disk_space;
 pub mod files;
 pub mod folders;
+pub mod fstab;
 pub mod java_options;
 pub mod jps;
 pub mod limits;

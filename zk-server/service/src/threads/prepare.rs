@@ -9,6 +9,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use proto_runtime::logging::STARTUP;
 use proto_runtime::process::folders::is_tmpfs;
+use proto_runtime::process::fstab::find_absent_mount;
 use proto_runtime::process::runner::{Runner, Service};
 use proto_status::check::{Problem, ProblemKind, Scope};
 use proto_status::refused_data;
@@ -56,9 +57,27 @@ pub(crate) struct RestoredState {
     pub(crate) startup: Startup,
 }
 
+/// Refuses to begin an empty tree in the place of an absent disk. A broker on that disk would join it, and lose its new records.
+fn check_mounts(config: &Config) -> Result<(), StartError> {
+    for folder in [&config.data_dir, &config.data_log_dir] {
+        if !folder.join("version-2").exists()
+            && let Some(point) = find_absent_mount(folder)
+        {
+            return Err(unexpected_error(format!(
+                "{} has no data, and /etc/fstab has a disk for {} that is not mounted. Mount it, or remove that line if the disk is \
+                 gone for good.",
+                folder.display(),
+                point.display()
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Reads snapshot and log.
 pub(crate) fn load_database(config: &Config) -> Result<RestoredState, StartError> {
     let begun = Instant::now();
+    check_mounts(config)?;
     let store = Store::open(Arc::new(RealDisk), store_config(config))
         .map_err(|e| refuse_data(config, folder_error(&e)))?;
 

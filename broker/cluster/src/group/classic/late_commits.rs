@@ -28,7 +28,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Returns whether a member's commit for these topics has to be refused. The members then join again.
+    /// Returns whether a member's commit for these topics has to be refused. All members then have to join anew.
     pub(crate) fn refuse_if_late<'a>(
         &mut self,
         mut topics: impl Iterator<Item = &'a Arc<str>>,
@@ -41,7 +41,10 @@ impl ClassicGroup {
         self.deleted_topics.insert(topic.clone(), DeletedTopic::Refused);
         let name = text::format_name(topic);
         let why = format!("a member committed an offset of {name}, which was deleted meanwhile");
-        self.maybe_prepare_rebalance(&why, ctx);
+        // In an ordinary rebalance, cooperative members would keep their partitions, with the offsets of the deleted topic.
+        for id in Vec::from_iter(self.members.keys().cloned()) {
+            self.remove_and_rebalance(&id, &why, ctx);
+        }
         true
     }
 

@@ -123,9 +123,14 @@ fn commit_from_before_the_deletion_of_its_topic_is_refused_once() {
 
         assert_eq!(w.commit(&id, generation, 50), ErrorCode::ILLEGAL_GENERATION, "{between}");
         assert_eq!(w.committed(), None, "{between}");
-        assert_eq!(w.heartbeat(&id, generation), ErrorCode::REBALANCE_IN_PROGRESS, "{between}");
+        assert_eq!(w.heartbeat(&id, generation), ErrorCode::UNKNOWN_MEMBER_ID, "{between}");
 
-        let generation = w.rejoin(&id);
+        let token = w.join("", None);
+        w.wait(0);
+        let joined = w.joined(token);
+        let (id, generation) = (joined.member_id.to_string(), joined.generation);
+        let token = w.sync(&id, generation, &[(&id, "all")]);
+        assert_eq!(w.synced(token).error, ErrorCode::NONE);
         assert_eq!(w.commit(&id, generation, 3), ErrorCode::NONE, "{between}");
         w.reload();
         assert_eq!(w.commit(&id, generation, 4), ErrorCode::NONE, "{between}");

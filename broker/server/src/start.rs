@@ -367,7 +367,10 @@ async fn may_logs_be_ahead(client: &ZkClient, inventory: &Inventory) -> Result<b
     let node = access::get(client, &path, false).await.map_err(to_start_error)?;
     let record = node.and_then(|(data, _)| RunRecord::decode(&data));
     let is_unfinished = has_unfinished_run(client, inventory.owner().get()).await;
-    Ok(is_unfinished.map_err(to_start_error)? || inventory.survey(record.as_ref()).may_be_ahead())
+    // New disks cannot tell whether this broker has run since ZooKeeper's record.
+    let has_new_disks = record.is_some() && inventory.run() == 0;
+    let is_unknown = is_unfinished.map_err(to_start_error)? || has_new_disks;
+    Ok(is_unknown || inventory.survey(record.as_ref()).may_be_ahead())
 }
 
 async fn prepare(config: KafkaConfig) -> Result<PreparedBroker, StartError> {

@@ -271,6 +271,30 @@ fn backup_of_a_running_cluster_gives_out_no_producer_id_again() {
 }
 
 #[test]
+fn new_disk_and_a_cold_backup_give_out_no_producer_id_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let backup = dir.path().join("backup");
+    let zk = ZkConfig::new(&dir.path().join("zk"));
+    let config = BrokerConfig::new(&dir.path().join("broker"), 0, &zk.connect_string(), &[]);
+    let take_id = || {
+        let (_zookeeper, broker) = (zk.start_ours(), config.start());
+        let request = InitProducerIdRequest { transaction_timeout_ms: 1000, ..Default::default() };
+        let mut client = RawKafka::connect(config.addr()).unwrap();
+        let mut ids = std::iter::repeat_with(|| client.call(4, &request).unwrap().producer_id);
+        let id = ids.find(|id| *id >= 0);
+        stop(broker);
+        id
+    };
+
+    take_id();
+    replace(&backup, &zk.data_dir());
+    let used = take_id();
+    replace(&zk.data_dir(), &backup);
+    fs::remove_dir_all(config.log_dir()).unwrap();
+    assert!(take_id() > used);
+}
+
+#[test]
 fn running_broker_notices_another_cluster_and_an_older_zookeeper() {
     let dir = tempfile::tempdir().unwrap();
     let zk = ZkConfig::new(&dir.path().join("zk"));

@@ -90,6 +90,14 @@ fn set_internal_topics(config: &mut Config, is_bitnami: bool) {
         "transaction.state.log.replication.factor",
         "transaction.state.log.min.isr",
     ];
+
+    // Variables that replicate the offsets describe a cluster, whose topics must survive a disk too.
+    if let Some(factor) =
+        config.get(keys[0]).filter(|factor| factor.trim() != "1").map(str::to_owned)
+    {
+        config.set_default("default.replication.factor", &factor);
+    }
+
     let is_above_1 = |key| config.get(key).is_some_and(|value| value.trim() != "1");
     let is_cluster = is_above_1("default.replication.factor") || is_above_1("min.insync.replicas");
 

@@ -118,7 +118,10 @@ fn single_broker_has_groups_and_cluster_keeps_its_replicas() {
         ("KAFKA_LISTENERS=A://:1\nKAFKA_ADVERTISED_LISTENERS=A://a:1", growing),
         ("KAFKA_DEFAULT_REPLICATION_FACTOR=3", three),
         ("KAFKA_CFG_MIN_INSYNC_REPLICAS=2", three),
-        ("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3", "internal.topics.start.small"),
+        (
+            "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3",
+            "internal.topics.start.small default.replication.factor=3",
+        ),
     ] {
         assert_keys(lines, &FakeHost::default(), expected);
     }

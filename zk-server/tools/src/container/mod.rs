@@ -112,6 +112,6 @@ fn move_logs(LogMove { data, from }: &LogMove) -> Result<String> {
     })?;
     Ok(format!(
         "The transaction logs were moved from an anonymous volume to {data}. To go back to the former image, set \
-         ZOO_DATA_LOG_DIR={data}."
+         ZOO_DATA_LOG_DIR={data}. Confluent's has no such variable, and needs {data}/version-2/log.* in a volume for its logs."
     ))
 }

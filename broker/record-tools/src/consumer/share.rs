@@ -152,6 +152,9 @@ async fn deliver_records(
         let ended = consumer.keep_alive(timeout(RENEW_INTERVAL, delivery)).await;
         acknowledge_delivered(consumer, out);
         if let Ok(result) = ended.map_err(|error| Failure::new(error.to_string()))? {
+            if consumer.has_waiting_records() {
+                consumer.send_acknowledgements().await;
+            }
             return result;
         }
 
@@ -159,7 +162,7 @@ async fn deliver_records(
         consumer.send_acknowledgements().await;
         if out.stalled_for() < MAX_READER_STALL {
             let pending = out.pending().map(|(partition, offset, _)| (*partition, *offset));
-            consumer.renew_locks(pending).await;
+            consumer.renew_locks(pending).await.map_err(|error| Failure::new(error.to_string()))?;
         }
     }
 }

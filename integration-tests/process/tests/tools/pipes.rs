@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use harness::broker::BrokerConfig;
 use harness::proc::{Port, binary, let_time_pass, run, wait_until};
 use nix::sys::signal::Signal;
 use rustix::io::ioctl_fionread;
@@ -145,6 +146,33 @@ fn lines_in_the_pipe_of_a_share_consumer_keep_their_locks() {
     assert_eq!(consumer.wait_for_status(), Some(0));
     let table = scene.ask("kafka-share-groups --describe --group q");
     assert!(table.split_whitespace().rev().take(2).eq(["0", "100"]), "{table}");
+}
+
+#[test]
+fn records_of_a_second_leader_keep_their_locks_behind_a_slow_reader() {
+    let scene = scene_with_jobs("share.record.lock.duration.ms=8000");
+    let lines = ["group.share.min.record.lock.duration.ms=1000"];
+    let connect = scene.zookeeper.connect_string();
+    let _second = BrokerConfig::new(&scene.dir.path().join("second"), 1, &connect, &lines).start();
+    let create = "kafka-topics --create --topic u --replica-assignment 0,1";
+    wait_until("the topic", || run(scene.command(create), b"").status.success());
+    let keyed: String = format_jobs(0..JOBS).lines().map(|job| format!("{job}\t{job}\n")).collect();
+    let producer = "kafka-console-producer --topic u --property parse.key=true";
+    run(scene.command(producer), keyed.as_bytes()).success();
+
+    let line = format!("kafka-console-share-consumer --topic u --group q --max-messages {JOBS}");
+    let mut consumer = scene.spawn(&line, Stdio::piped());
+    let pipe = consumer.0.stdout.take().unwrap();
+    wait_until("the first jobs", || ioctl_fionread(&pipe).unwrap() > 0);
+    let_time_pass(Duration::from_secs(9));
+
+    let read = std::io::read_to_string(pipe).unwrap();
+    let mut jobs = Vec::from_iter(read.split_inclusive('\n'));
+    jobs.sort_unstable();
+    assert_eq!((jobs.concat(), consumer.wait_for_status()), (format_jobs(0..JOBS), Some(0)));
+    let table = scene.ask("kafka-share-groups --describe --group q");
+    let mut rows = table.lines().filter(|row| row.starts_with("q "));
+    assert!(rows.all(|row| row.trim_end().ends_with(" 0")), "{table}");
 }
 
 #[test]

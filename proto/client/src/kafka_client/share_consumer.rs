@@ -94,6 +94,8 @@ pub struct ShareConsumer {
     /// the records of one answer, and the leader that has sent it
     buffered: VecDeque<PartitionData>,
     source: i32,
+    /// the answers that other leaders have sent while the caller worked, one of each at most
+    waiting: VecDeque<(i32, VecDeque<PartitionData>)>,
     has_lost_acknowledgements: bool,
 }
 
@@ -114,6 +116,7 @@ impl ShareConsumer {
             running: JoinSet::new(),
             buffered: VecDeque::new(),
             source: -1,
+            waiting: VecDeque::new(),
             has_lost_acknowledgements: false,
         }
     }
@@ -121,6 +124,12 @@ impl ShareConsumer {
     /// Fetches until [`Self::drain_records`] has records. The caller takes at most `limit` of them. The future may be
     /// dropped while it waits.
     pub async fn poll(&mut self, limit: Option<i32>) -> Result<(), ConsumerError> {
+        if self.buffered.is_empty()
+            && let Some(next) = self.waiting.pop_front()
+        {
+            (self.source, self.buffered) = next;
+        }
+
         while self.buffered.is_empty() {
             let pause = self.begin_due_heartbeat();
             self.send_fetches(limit);
@@ -180,18 +189,65 @@ impl ShareConsumer {
         self.acknowledge_at(self.source, false).await;
     }
 
-    /// Starts the locks of these records of the last poll again, each a partition and an offset. Older brokers cannot do that.
-    pub async fn renew_locks(&mut self, records: impl Iterator<Item = (i32, i64)>) {
-        let Some(session) = self.sessions.get_mut(&self.source) else { return };
+    /// Whether the next poll has records without a fetch. It then carries no acknowledgements.
+    pub fn has_waiting_records(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// Starts the locks of these records of the last poll again, each a partition and an offset. So it does for the records that
+    /// other leaders have sent meanwhile. Older brokers cannot do that.
+    pub async fn renew_locks(
+        &mut self,
+        records: impl Iterator<Item = (i32, i64)>,
+    ) -> Result<(), ConsumerError> {
+        let runs = records.map(|(partition, offset)| (partition, offset, offset));
+        self.renew_at(self.source, runs.collect()).await;
+
+        self.take_waiting_answers()?;
+        let of_partition = |data: &PartitionData| {
+            let runs = data.acquired_records.iter();
+            Vec::from_iter(
+                runs.map(|run| (data.partition_index, run.first_offset, run.last_offset)),
+            )
+        };
+        let of_leaders = self.waiting.iter().map(|(leader, partitions)| {
+            (*leader, Vec::from_iter(partitions.iter().flat_map(of_partition)))
+        });
+        for (leader, runs) in Vec::from_iter(of_leaders) {
+            self.renew_at(leader, runs).await;
+        }
+        Ok(())
+    }
+
+    /// Takes the answers that have arrived, and leaves the records of the last poll as they are.
+    fn take_waiting_answers(&mut self) -> Result<(), ConsumerError> {
+        while let Some(Ok((leader, answer))) = self.running.try_join_next() {
+            let source = self.source;
+            let polled = std::mem::take(&mut self.buffered);
+            let taken = self.on_answer(leader, answer);
+            let records = std::mem::replace(&mut self.buffered, polled);
+            self.source = source;
+
+            taken?;
+            if !records.is_empty() {
+                self.waiting.push_back((leader, records));
+            }
+        }
+        Ok(())
+    }
+
+    /// Renews runs of records, each a partition with a first and a last offset.
+    async fn renew_at(&mut self, leader: i32, runs: Vec<(i32, i64, i64)>) {
+        let Some(session) = self.sessions.get_mut(&leader) else { return };
         let Some(connection) = &session.connection else { return };
         if connection.version_of::<ShareAcknowledgeRequest>().unwrap_or(0) < RENEWING_VERSION {
             return;
         }
 
-        for (partition, offset) in records {
-            push_run(session.acknowledgements.entry(partition).or_default(), offset, offset, RENEW);
+        for (partition, first, last) in runs {
+            push_run(session.acknowledgements.entry(partition).or_default(), first, last, RENEW);
         }
-        self.send_acknowledgements().await;
+        self.acknowledge_at(leader, false).await;
     }
 
     /// Sends the last acknowledgements, and leaves the group. It takes `limit` at most. Returns whether none of them has failed.
@@ -383,6 +439,7 @@ impl ShareConsumer {
             // The sessions are about a topic that was deleted.
             self.sessions = BTreeMap::new();
             self.running = JoinSet::new();
+            self.waiting.clear();
             self.topic_id = topic.id;
         }
         Ok(())

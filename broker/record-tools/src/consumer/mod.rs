@@ -115,6 +115,9 @@ impl From<ConsumerError> for Stop {
     }
 }
 
+/// A slow reader holds up the other members of its group for this time at most.
+const MAX_REBALANCE_DELAY: Duration = Duration::from_secs(10);
+
 /// The longest poll while records wait in the pipe. After each one, the commits follow the reader.
 const PENDING_POLL_TIME: Duration = Duration::from_millis(200);
 
@@ -189,7 +192,8 @@ async fn print_messages(
         // A member that takes a partition over would get the records in the pipe again.
         if consumer.is_rebalance_due() && shown.out.has_unread_bytes() {
             let paused = Instant::now();
-            consumer.keep_alive(shown.out.wait_for_reader(MAX_URGENT_READER_STALL)).await?;
+            let emptied = shown.out.wait_for_reader(MAX_URGENT_READER_STALL);
+            let _ = consumer.keep_alive(timeout(MAX_REBALANCE_DELAY, emptied)).await?;
             last_message += paused.elapsed();
         }
 

@@ -17,8 +17,8 @@ const RECORD_TIME: Duration = Duration::from_secs(24);
 pub(crate) const CLOSE_TIME: Duration = Duration::from_secs(28);
 /// The process ends by then, even if a blocked terminal holds it up. Java's consumer has 30 s to close.
 pub(crate) const END_TIME: Duration = Duration::from_secs(29);
-/// A tool at its own end gives up a reader that has taken nothing for this time.
-pub(crate) const MAX_READER_STALL: Duration = Duration::from_secs(45);
+/// A tool at its own end gives up a reader that has taken nothing for this time. One with a buffer takes minutes of work at once.
+pub(crate) const MAX_READER_STALL: Duration = Duration::from_mins(5);
 /// The same limit while others wait: a user after a signal, or a group in its rebalance.
 pub(crate) const MAX_URGENT_READER_STALL: Duration = Duration::from_secs(5);
 

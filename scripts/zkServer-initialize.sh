@@ -76,12 +76,12 @@ done
 
 # The folders themselves stay: they may be mount points with permissions of their own.
 for dir in "$data_dir" ${log_dir:+"$log_dir"}; do
-  rm -rf "$dir/myid" "$dir/version-2"
+  rm -rf "$dir/myid" "$dir/version-2" || exit 1
   mkdir -p "$dir/version-2" || exit 1
 done
 if [ -n "$myid" ]; then
   echo "Using myid of $myid"
-  echo "$myid" > "$data_dir/myid"
+  echo "$myid" > "$data_dir/myid" || exit 1
 else
   echo "No myid provided, be sure to specify it in $data_dir/myid if using non-standalone"
 fi

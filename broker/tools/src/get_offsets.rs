@@ -102,6 +102,14 @@ async fn execute(options: &Options) -> Result<(), Failure> {
         ));
     }
 
+    let parts = split_list(options.topic_partitions.as_deref().unwrap_or_default());
+    for (part, rule) in parts.zip(&rules) {
+        if !times.keys().any(|(name, index)| rule.allows(name, *index)) {
+            note_failure();
+            tracing::warn!("No partition matches {part}.");
+        }
+    }
+
     let mut lines = BTreeMap::new();
     for ((topic, partition), offset) in list_offsets(&cluster, times).await? {
         let name = format!("{topic}-{partition}");

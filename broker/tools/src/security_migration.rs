@@ -86,7 +86,7 @@ async fn migrate(
     let there = znodes::children(client, "/", false).await?;
     if !there.iter().any(|name| name == "brokers") {
         println!("Warning: there is no /brokers at {hosts}: is its chroot right?");
-        if needs_cluster {
+        if needs_cluster || client.exists("/", false).await?.is_none() {
             return Ok(1);
         }
     }

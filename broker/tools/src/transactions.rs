@@ -16,6 +16,7 @@ use kafka_record_tools::shared::listing::print_table;
 use kafka_record_tools::shared::options::{
     BOOTSTRAP_SERVER, COMMAND_CONFIG, Tool, connect, on_standard_error, parse_with_words,
 };
+use kafka_record_tools::shared::status::note_failure;
 use proto::kafka::messages::describe_producers::{
     DescribeProducersRequest, ProducerState, TopicRequest,
 };
@@ -506,6 +507,10 @@ async fn partitions_to_search(
         let broker = options.broker_id.map(|id| format!(" --broker-id {id}"));
         let scope: String = [topic, partition, broker].into_iter().flatten().collect();
         tracing::warn!("No partition matches{scope}, so nothing is searched.");
+        // A broker may rightly have no partition.
+        if options.topic.is_some() {
+            note_failure();
+        }
     }
     Ok(found)
 }

@@ -109,15 +109,27 @@ async fn describe(
     topics: &BTreeSet<String>,
 ) -> Result<i32, Failure> {
     println!("Querying brokers for log directories information");
+    let mut unseen = topics.clone();
     let mut brokers = Vec::with_capacity(asked.len());
     for id in asked {
         let dirs = cluster.describe_log_dirs(*id).await?;
+        for topic in dirs.iter().flat_map(|dir| &dir.topics) {
+            unseen.remove(&*topic.name);
+        }
         let dirs: Vec<Value> = dirs.iter().map(|dir| dir_json(dir, topics)).collect();
         brokers.push(json!({ "broker": id, "logDirs": dirs }));
     }
     println!("Received log directory information from brokers {}", join_ids(asked));
     println!("{}", json!({ "brokers": brokers, "version": 1 }));
-    Ok(0)
+
+    // The topic may be on a broker that was not asked.
+    if asked.len() < cluster.brokers().len() {
+        return Ok(0);
+    }
+    for topic in &unseen {
+        tracing::warn!("No running broker has a log of {topic}.");
+    }
+    Ok(i32::from(!unseen.is_empty()))
 }
 
 fn parse_broker_ids(list: &str) -> Result<BTreeSet<i32>, Failure> {

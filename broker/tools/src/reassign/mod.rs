@@ -307,6 +307,10 @@ async fn generate(cluster: &mut impl Cluster, options: &Options) -> Result<(), E
 
     let mut brokers = cluster.brokers().await?;
     brokers.retain(|broker| wanted.contains(&broker.id));
+    for id in wanted.iter().filter(|id| !brokers.iter().any(|broker| broker.id == **id)) {
+        note_failure();
+        tracing::warn!("Broker {id} does not run, so the plan gives it no replica.");
+    }
     if options.disable_rack_aware {
         brokers.iter_mut().for_each(|broker| broker.rack = None);
     }

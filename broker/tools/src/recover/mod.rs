@@ -204,7 +204,12 @@ async fn execute(options: &Options) -> Result<i32, Failure> {
         print_lines(&text::describe_unknown_copies(&facts));
     }
 
-    let mut has_obstacles = !obstacles.is_empty();
+    // The copies on an absent broker stay.
+    let mut named = facts.partitions.iter().filter(|(name, _)| selection.contains(name));
+    let misses_copies = choice == Choice::RemoveCopies
+        && options.path.is_none()
+        && named.any(|(_, partition)| partition.has_replica(facts::ReplicaState::Absent));
+    let mut has_obstacles = !obstacles.is_empty() || misses_copies;
     let mut lost_ranges = None;
     if choice == Choice::AcceptLoss {
         let mut damage = survey_damage(options).await?;

@@ -20,6 +20,14 @@ pub(super) fn select_topics(
     if !is_change(options) {
         let filter = TopicFilter::new(text)?;
         all.retain(|name| filter.allows(name));
+        if options.describe && !options.if_exists && !all.is_empty() {
+            for name in Selection::parse(text)?.names() {
+                let part = TopicFilter::new(name)?;
+                if !is_internal(name) && !all.iter().any(|found| part.allows(found)) {
+                    report_error(&format_missing(options, name));
+                }
+            }
+        }
         return Ok(all);
     }
 

@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
 use std::fs;
+use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
 use harness::proc::{Finished, Process, binary, run, wait_until};
@@ -12,7 +13,7 @@ use nix::sys::signal::Signal;
 use crate::long_runs::{Running, Scene, full_disk};
 
 /// The files that the commands name.
-const FILES: [(&str, &str); 10] = [
+const FILES: [(&str, &str); 11] = [
     ("broken.csv", "t,0\n"),
     ("one-group.csv", "idle,t,0,0\n"),
     ("none.json", r#"{"partitions":[{"topic":"compacted","partition":0,"offset":-1}]}"#),
@@ -34,6 +35,7 @@ const FILES: [(&str, &str); 10] = [
         r#"{"partitions":[{"topic":"t","partition":0,"replicas":[0],"log_dirs":["/none"]}]}"#,
     ),
     ("twice.json", "{\"partitions\":[]}\nProposed\n{\"partitions\":[]}\n"),
+    ("topics.json", r#"{"topics":[{"topic":"t"}]}"#),
     ("notes.txt", ""),
 ];
 
@@ -116,6 +118,37 @@ const FAILURES: &[(&str, &str)] = &[
         "delegation-tokens --expire --hmac AAAA --expiry-time-period -1 --command-config notes.txt",
         "oken",
     ),
+    (
+        "delegation-tokens --create --max-life-time-period -1 --command-config notes.txt",
+        "NOT_ALLOWED",
+    ),
+    (
+        "delegation-tokens --renew --hmac AAAA --renew-time-period -1 --command-config notes.txt",
+        "NOT_ALLOWED",
+    ),
+    ("transactions abort --topic typo --partition 0 --start-offset 0", "does not host"),
+    ("transactions find-hanging --topic typo", "nothing is searched"),
+    ("features upgrade --feature group.version=1 --feature share.version=0", "1 out of 2"),
+    ("features disable --feature group.version", "Could not disable"),
+    ("log-dirs --accept-loss --topic-list t,typo --execute", "has a replica of typo"),
+    ("log-dirs --scrub --broker-list 0,7", "do not exist"),
+    ("log-dirs --describe --topic-list t,typo", "a log of typo"),
+    ("topics --describe --topic t,typo", "[typo]' does not exist"),
+    ("get-offsets --topic-partitions t:0,typo:0", "matches typo:0"),
+    (
+        "reassign-partitions --generate --topics-to-move-json-file topics.json --broker-list 0,7",
+        "Broker 7",
+    ),
+    ("recover --topic typo --accept-loss --execute", "no such topic"),
+    ("recover --topic t --restore --execute", "stays as it is"),
+    ("recover --topic t --remove-copies --path /none --execute", "stays as it is"),
+    ("backup --to part --topic t,typo", "no topic matches typo"),
+    ("backup --from saved --restore t --execute", "already exists"),
+    ("backup --from saved --restore typo --execute", "has no topic typo"),
+    (
+        "producer-perf-test --topic t --num-records 1 --record-size 1048570 --throughput -1",
+        "max.request.size",
+    ),
     ("console-producer --topic compacted", "Error when sending"),
     ("verifiable-producer --topic compacted --max-messages 1", "producer_send_error"),
     (
@@ -162,6 +195,7 @@ fn status_of_kafkas_tools_is_0_only_if_all_was_done() {
         run_tool(&scene, &format!("{group} --reset-offsets --topic t --to-latest --execute"))
             .success();
     }
+    run_tool(&scene, "backup --to saved --topic t").success();
     let _member = scene.spawn("kafka-console-consumer --topic t --group busy", Stdio::null());
     wait_until("the member", || scene.shares("busy") == [2]);
 
@@ -179,6 +213,42 @@ fn status_of_kafkas_tools_is_0_only_if_all_was_done() {
 }
 
 #[test]
+fn status_of_the_tools_for_files_and_znodes_is_0_only_if_all_was_done() {
+    let scene = Scene::new(1);
+    fs::write(scene.dir.path().join("notes.txt"), "").unwrap();
+    for (program, line, part) in [
+        ("kafka-tools", "kafka-storage format -c b/server.properties -t abc", "legacy cluster"),
+        (
+            "kafka-tools",
+            "kafka-storage convert -c b/server.properties --to new --execute",
+            "no process.roles",
+        ),
+        (
+            "kafka-tools",
+            "zookeeper-security-migration --zookeeper.acl secure --zookeeper.connect ZK",
+            "does not know this tool",
+        ),
+        (
+            "kafka-tools",
+            "zookeeper-security-migration --zookeeper.acl unsecure --zookeeper.connect ZK/typo",
+            "no /brokers",
+        ),
+        ("zk-server", "--from zk/data --to notes.txt", "notes.txt"),
+        ("zk-server", "--restore /typo --server ZK --from notes.txt --execute", "notes.txt"),
+    ] {
+        let mut command = Command::new(binary(program));
+        command.args(line.replace("ZK", &scene.zookeeper.connect_string()).split(' '));
+        if program == "zk-server" {
+            command.arg0("zk-backup");
+        }
+        command.current_dir(scene.dir.path());
+        let finished = run(command, b"");
+        let has_part = finished.stdout.contains(part) || finished.stderr.contains(part);
+        assert!(!finished.status.success() && has_part, "{line}: {finished:?}");
+    }
+}
+
+#[test]
 fn status_of_zkcli_is_0_only_if_all_was_done() {
     let dir = tempfile::tempdir().unwrap();
     let zookeeper = ZkConfig::new(dir.path()).start_ours();
@@ -187,13 +257,15 @@ fn status_of_zkcli_is_0_only_if_all_was_done() {
         command.args(["-server", &zookeeper.connect_string()]).args(line.split_whitespace());
         command
     };
-    let tree = "create /a\n  \ncreate /a/sealed x world:anyone:cr\ncreate /a/sealed/leaf\ncreate /b\nlistquota /b\n";
+    let tree = "create /a\n  \n# remark\ncreate /a/sealed x world:anyone:cr\ncreate /a/sealed/leaf\ncreate /b\nlistquota /b\n";
     run(shell(""), tree.as_bytes()).success();
 
     for (line, input, part) in [
         ("create /a", "", "already exists"),
         ("create /c x world:anyone:r,typo", "", "Created /c"),
         ("set /a/sealed y", "", "Insufficient permission"),
+        ("set /a two words", "", "too many"),
+        ("setAcl /a world:anyone:r /b", "", "too many"),
         ("delete /a", "", "not empty"),
         ("deleteall /a", "", "Failed to delete some"),
         ("deleteall -b 1 /a", "", "Failed to delete some"),

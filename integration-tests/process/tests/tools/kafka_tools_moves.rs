@@ -118,6 +118,12 @@ impl Tools<'_> {
                 (code, lines)
             };
             let [javas, mut ours] = self.both(release, line, outcome);
+            // An intended difference: ours names a part of the list that matches nothing, and ends with 1.
+            if line.contains(",two ") {
+                assert_eq!(ours.0, Some(1), "{line}");
+                ours = outcome(our_tool(&line.replace(",two ", " ")));
+            }
+
             let is_read = line.split(' ').any(|word| READS.contains(&word));
             let deadline = Instant::now() + READ_TIMEOUT;
             while is_read && javas != ours && Instant::now() < deadline {

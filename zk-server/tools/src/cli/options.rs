@@ -18,9 +18,17 @@ impl Parsed {
         self.value(option).map(parse).transpose()
     }
 
-    /// Returns the expected version: that of `-v`, or else `last`, a last word in the form of 3.4 that is a number.
+    /// Returns the expected version: that of `-v`, or else `last`, a last word in the form of 3.4. Java ignores any other word there.
     pub(super) fn version(&self, last: Option<&String>) -> Result<i32, Failure> {
-        let of_word = last.and_then(|word| word.parse().ok());
+        let parse = |word: &String| {
+            let advice = "Give one path, and put quotes around data with spaces.";
+            word.parse().map_err(|_| {
+                Failure::new(format!(
+                    "\"{word}\" is one word too many, so nothing was changed. {advice}"
+                ))
+            })
+        };
+        let of_word = last.map(parse).transpose()?;
         Ok(self.number("v")?.or(of_word).unwrap_or(-1))
     }
 }

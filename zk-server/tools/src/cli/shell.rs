@@ -319,8 +319,9 @@ impl Shell {
                 Flow::Continue
             }
             Err(failure) => {
-                // A line of blanks asks for nothing.
-                if self.history.last().is_none_or(|line| !line.trim().is_empty()) {
+                // A line of blanks or a comment asks for nothing.
+                let first = self.history.last().map(|line| line.trim_start().chars().next());
+                if !matches!(first, Some(None | Some('#'))) {
                     self.exit_code = failure.code;
                 }
                 if failure.message.is_empty() {

@@ -182,7 +182,7 @@ fn confirm_fix(
         match line.trim_start().chars().next().map(|c| c.to_ascii_uppercase()) {
             Some('Y') => return Ok(true),
             Some('N') => return Ok(false),
-            Some('A') => return Err(ToolError::Exit(0, "Recovery aborted.".to_owned())),
+            Some('A') => return Err(exit_error("Recovery aborted.")),
             _ => {}
         }
     }

@@ -18,7 +18,10 @@ impl Machines {
     }
 
     pub(super) fn recover(&self, arguments: &str) -> String {
-        self.tool(format!("kafka-recover {arguments}").trim_end()).success()
+        let ended = self.tool(format!("kafka-recover {arguments}").trim_end());
+        // The list ends with 1 while a broker that has just been killed is still registered.
+        let is_incomplete_list = arguments.is_empty() && ended.stderr.contains("does not answer");
+        if is_incomplete_list { ended.stdout } else { ended.success() }
     }
 
     /// Returns the list as soon as it has this text.

@@ -133,6 +133,24 @@ fn journal_brings_back_acknowledged_records_and_ends_with_a_clean_stop() {
 }
 
 #[test]
+fn journal_finds_a_log_that_was_moved_to_another_disk_after_the_cut() {
+    let mut site = Site::on_disk(1, &[]);
+    let earlier = site.write_and_cut_power(&["a", "b"]);
+
+    let [former, added] = [site.configs[0].log_dir(), site.dir.path().join("added")];
+    let folder = format!("{TOPIC}-0");
+    fs::create_dir(&added).unwrap();
+    fs::rename(former.join(&folder), added.join(&folder)).unwrap();
+
+    let both = format!("log.dirs={},{}", former.display(), added.display());
+    let lines = [&LINES[..], &[&both]].concat();
+    let home = site.dir.path().join("0");
+    site.configs[0] = BrokerConfig::new(&home, 0, &site.zookeeper.connect_string(), &lines);
+    site.brokers[0] = site.configs[0].start();
+    assert_eq!(site.values_from(earlier), ["a", "b", "last"]);
+}
+
+#[test]
 fn flush_before_ack_syncs_all_replicas() {
     let mut site = Site::on_disk(3, &["min.insync.replicas=3"]);
     site.write_and_cut_power(&["the last acknowledged record"]);

@@ -5,7 +5,6 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use broker_common::ids::LeaderEpoch;
@@ -123,7 +122,7 @@ fn find_jobs(dirs: &Dirs) -> Result<(Vec<Job>, Vec<InterruptedMove>), StartError
     let mut jobs: Vec<Job> = Vec::new();
     let mut interrupted = Vec::new();
     for dir in dirs.log_dirs.paths() {
-        match jobs_for_dir(dir, &dirs.events, &mut interrupted) {
+        match jobs_for_dir(dir, dirs, &mut interrupted) {
             Ok(found) => {
                 found.iter().for_each(|job| dirs.add_folder(&job.dir));
                 jobs.extend(found);
@@ -317,20 +316,33 @@ impl DirCheckpoints {
     }
 }
 
+/// Returns the folders of the logs in a directory.
+fn list_log_folders(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let names = file::list(dir, true)?.into_iter();
+    let of_logs = names.filter(|name| matches!(parse_dir(name), Some(DirKind::Partition(_))));
+    Ok(of_logs.map(|name| dir.join(name)).collect())
+}
+
+/// Replays the journal of a directory. An operator may have moved some of its logs to another one after the crash.
+fn replay_journal_of(dir: &Path, dirs: &Dirs) -> std::io::Result<()> {
+    // Another disk that cannot be read fails in its own turn.
+    let others = dirs.usable().filter(|other| *other != dir);
+    let moved = others.flat_map(|other| list_log_folders(other).unwrap_or_default());
+    let readable = moved.filter(|folder| file::list(folder, false).is_ok());
+    replay_journal(dir, readable.chain(list_log_folders(dir)?))
+}
+
 /// Returns a job for each log in a directory. Schedules the removal of deleted logs, and adds unfinished moves to `interrupted`.
 fn jobs_for_dir(
     dir: &Path,
-    events: &mpsc::Sender<Event>,
+    dirs: &Dirs,
     interrupted: &mut Vec<InterruptedMove>,
 ) -> std::io::Result<Vec<Job>> {
     let mut checkpoints = DirCheckpoints::take(dir)?;
-
-    let names = file::list(dir, true)?;
-    let is_partition = |name: &&String| matches!(parse_dir(name), Some(DirKind::Partition(_)));
-    replay_journal(dir, names.iter().filter(is_partition).map(|name| dir.join(name)))?;
+    replay_journal_of(dir, dirs)?;
 
     let mut jobs = Vec::new();
-    for name in names {
+    for name in file::list(dir, true)? {
         let folder = dir.join(&name);
         match parse_dir(&name) {
             Some(DirKind::Partition(_)) if !folders::is_log(&folder)? => tracing::warn!(
@@ -342,7 +354,7 @@ fn jobs_for_dir(
             }
             Some(DirKind::Deleted) if is_kept(&folder) => {}
             Some(DirKind::Deleted) => {
-                let _ = events.send(Event::RemoveDir(folder));
+                let _ = dirs.events.send(Event::RemoveDir(folder));
             }
             Some(DirKind::Future(partition)) if !folder.is_symlink() => {
                 interrupted.push((partition, folder));

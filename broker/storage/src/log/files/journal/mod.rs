@@ -26,7 +26,8 @@
 //! | A replay leaves no gap in a segment. | An operator may have put an older file there. | `ReplayPastGap` |
 //! | If a synced block is damaged, the logs lose their proof of being synced. | The election has to wait for other replicas. | `TakeDamagedBlockForTorn` |
 //!
-//! A folder that is deleted, moved or created again needs no rule, because a note travels with its segment.
+//! A folder that is deleted, moved or created again needs no rule, because a note travels with its segment. A replay looks for
+//! notes in all log directories.
 //!
 //! | file | content |
 //! | --- | --- |

@@ -88,15 +88,32 @@ impl FlushJob {
         }
 
         self.files.iter().try_for_each(UnsyncedFile::sync)?;
-        self.epochs.as_ref().map_or(Ok(()), EpochWrite::run)?;
+        let epochs = self.epochs.as_ref().map_or(Ok(()), EpochWrite::run);
         self.paths.iter().try_for_each(|path| file::sync_path(path))?;
 
         if let Some(dir) = &self.dir {
             self.notes.iter().try_for_each(|note| note.release(dir))?;
             file::sync_dir(dir)?;
         }
-        self.log_dir.as_deref().map_or(Ok(()), file::sync_dir)
+        self.log_dir.as_deref().map_or(Ok(()), file::sync_dir)?;
+
+        epochs.map_err(|error| {
+            if file::is_full(&error) {
+                io::Error::new(error.kind(), NoRoomForEpochs(error))
+            } else {
+                error
+            }
+        })
     }
+}
+
+/// The error of a flush that has synced all records. They count, because a recovery reads the later epochs from the batches.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct NoRoomForEpochs(io::Error);
+
+fn lacks_only_epochs(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|inner| inner.is::<NoRoomForEpochs>())
 }
 
 /// Range that a flush job has made durable; ignored if the log was truncated meanwhile.
@@ -205,6 +222,10 @@ impl Log {
             return Ok(());
         }
         if let Some(refused) = self.disk_full_flush_error(&result) {
+            let is_current = ticket.lineage == self.state.segments.lineage();
+            if is_current && result.is_err_and(|error| lacks_only_epochs(&error)) {
+                self.durable.advance(ticket.up_to, None);
+            }
             return Err(refused);
         }
 

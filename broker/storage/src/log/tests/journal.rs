@@ -165,9 +165,25 @@ fn replay_on_a_full_disk_keeps_the_journal() {
     site.cut_segment(site.synced_bytes);
 
     site.recorder.set_full(true);
-    assert!(site.replay().is_err_and(|error| file::is_full(&error)));
+    let error = site.replay().unwrap_err();
+    assert!(file::is_full(&error) && error.to_string().contains("keep that file"), "{error}");
     site.recorder.set_full(false);
     assert_eq!(site.start_after_cut(), (2, true));
+}
+
+#[test]
+fn replayed_records_count_although_the_disk_has_no_room_for_a_new_epoch() {
+    let mut site = Site::new(128);
+    site.acknowledge(10);
+    site.replay().unwrap();
+    let mut log = site.load();
+    log.tolerate_full_disk(broker_common::ids::BrokerId(1));
+    log.start_epoch(LeaderEpoch(9)).unwrap();
+
+    site.recorder.set_full(true);
+    let job = log.journal_job().unwrap().unwrap();
+    assert!(log.on_flush_done(job.ticket(), job.run(), NOW).is_err());
+    assert_eq!(log.durable_end(), 2);
 }
 
 #[test]

@@ -34,7 +34,8 @@ pub(crate) fn replay_journal(
     let mut targets = find_targets(folders)?;
     if !targets.is_empty() {
         let live = find_live_blocks(&journal).map_err(|e| with_path_context(&path, "read", e))?;
-        let is_intact = write_entries(&journal, &live, &mut targets)? && !live.is_damaged;
+        let written = write_entries(&journal, &live, &mut targets);
+        let is_intact = written.map_err(|error| protect_journal(&path, error))? && !live.is_damaged;
         if !is_intact {
             tracing::error!(
                 "{} is damaged, so the logs on this disk may have lost their last records. Other replicas supply them",
@@ -53,6 +54,15 @@ pub(crate) fn replay_journal(
 /// Removes the journal at a clean stop. Premise: each log of the directory is synced.
 pub(crate) fn remove_journal(log_dir: &Path) -> io::Result<()> {
     file::remove_if_exists(&log_dir.join(JOURNAL_FILE)).map(drop)
+}
+
+/// Adds advice to the error of a full disk, on which the journal looks like a file to delete.
+fn protect_journal(path: &Path, error: io::Error) -> io::Error {
+    if !file::is_full(&error) {
+        return error;
+    }
+    let advice = "has acknowledged records that must be written back, so keep that file, and free other space";
+    io::Error::new(error.kind(), format!("{error}. {} {advice}", path.display()))
 }
 
 /// A segment that has a note.

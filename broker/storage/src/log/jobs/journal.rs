@@ -14,8 +14,8 @@ use crate::log::partition_log::flush::FlushJob;
 use crate::log::partition_log::tail::Tail;
 use crate::mutants::{self, Mutant};
 
-/// From this size on, a sync of the segment writes less than the journal does.
-const MAX_TAIL_BYTES: u64 = 64 << 10;
+/// From this size on, a sync of the segment writes less than the journal does. Batches of nearly 64 KiB are above it.
+const MAX_TAIL_BYTES: u64 = 48 << 10;
 
 /// The journal of one log directory. Its file is created for the first tail.
 #[derive(Debug)]

@@ -189,7 +189,7 @@ fn replayed_records_count_although_the_disk_has_no_room_for_a_new_epoch() {
 #[test]
 fn large_tail_and_tails_without_room_stay_out_of_the_journal() {
     let mut site = Site::new(128);
-    site.acknowledge(70_000);
+    site.acknowledge(60_000);
     assert!(!site.journal_path().exists(), "the tail is large");
 
     let job = site.append(10);

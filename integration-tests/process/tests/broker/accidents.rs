@@ -219,7 +219,13 @@ impl Machines {
     /// Writes records of equal size with acks=all, one in each batch.
     fn write(&mut self, count: usize) {
         for _ in 0..count {
-            let mut batch = BatchBuilder::new(BatchOptions::default());
+            // A leader that hands over refuses a record that its successor may have. The producer id makes the retry harmless.
+            let mut batch = BatchBuilder::new(BatchOptions {
+                producer_id: self.written as i64,
+                producer_epoch: 0,
+                base_sequence: 0,
+                ..BatchOptions::default()
+            });
             let value = format!("order-{:04}", self.written);
             batch.append(1_700_000_000_000, None, Some(value.as_bytes()), std::iter::empty());
             let batch = batch.build().unwrap();

@@ -154,7 +154,8 @@ free_port broker "$kafka_port"
 build
 
 page_port=${QUICKSTART_PAGE_PORT:-7071}
-mkdir -p "$data/zookeeper" "$data/kafka" "$data/logs"
+mkdir -p "$data/logs"
+(umask o-rwx && mkdir -p "$data/zookeeper" "$data/kafka")
 cat > "$data/zoo.cfg" <<CFG
 tickTime=2000
 dataDir=$data/zookeeper

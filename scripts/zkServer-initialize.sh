@@ -77,7 +77,7 @@ done
 # The folders themselves stay: they may be mount points with permissions of their own.
 for dir in "$data_dir" ${log_dir:+"$log_dir"}; do
   rm -rf "$dir/myid" "$dir/version-2" || exit 1
-  mkdir -p "$dir/version-2" || exit 1
+  mkdir -p "$(dirname "$dir")" && (umask o-rwx && mkdir -p "$dir/version-2") || exit 1
 done
 if [ -n "$myid" ]; then
   echo "Using myid of $myid"

@@ -33,7 +33,7 @@ write_files() {
   local n m
   [ "$(cat "$cluster/ports" 2> /dev/null)" != "$zk_port $kafka_port" ] || return 0
   for n in 1 2 3; do
-    mkdir -p "$cluster/$n"/{zookeeper,kafka}
+    (umask o-rwx && mkdir -p "$cluster/$n"/{zookeeper,kafka})
     echo $n > "$cluster/$n/zookeeper/myid"
     {
       printf '%s\n' tickTime=500 initLimit=80 syncLimit=20 maxSessionTimeout=40000 "dataDir=$cluster/$n/zookeeper" \

@@ -14,6 +14,7 @@ use nix::libc;
 use nix::unistd::{self, AccessFlags, Uid};
 use proto_runtime::net::names;
 use proto_runtime::process::files::{self, Access};
+use proto_runtime::process::modes;
 
 use crate::mounts::Mounts;
 use crate::{Host, Plan, Refusal, Result, Variables, claim, refuse};
@@ -99,6 +100,8 @@ pub fn exec(command: &mut Command) -> Refusal {
 ///
 /// `data_name` is the name of an entry that a folder has once a server has used it.
 pub fn prepare_folders(plan: &mut Plan, config_dir: &str, data_name: &str) -> Result<()> {
+    // The configuration has passwords, and may be written to a folder of the host.
+    modes::close_to_others();
     remove_former_config(Path::new(config_dir), &plan.data_folders, data_name);
     for folder in &plan.data_folders {
         let _ = fs::create_dir_all(folder);

@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use proto_runtime::process::files::{self, Access};
-use proto_runtime::process::folders;
+use proto_runtime::process::{folders, modes};
 
 #[derive(Debug, thiserror::Error)]
 #[error("{} cannot be {action}: {error}", .path.display())]
@@ -39,7 +39,7 @@ pub fn write_public(path: &Path, text: &str) -> Result<(), FileError> {
     write(path, text, Access::Default)
 }
 
-fn write(path: &Path, text: &str, access: Access) -> Result<(), FileError> {
+fn write(path: &Path, text: &str, access: Access<'_>) -> Result<(), FileError> {
     // A start usually finds its files as they should be, and must also succeed on a full disk.
     if read_if_exists(path)?.is_some_and(|former| former == text.as_bytes()) {
         return Ok(());
@@ -50,15 +50,11 @@ fn write(path: &Path, text: &str, access: Access) -> Result<(), FileError> {
     files::replace(path, &files::unfinished_path(path), text.as_bytes(), access).map_err(failed)
 }
 
-/// Creates a folder and those above it, so that they outlast a power cut.
+/// Creates a data folder and the folders above it, so that they outlast a power cut.
 pub fn create_folder(folder: &Path) -> io::Result<()> {
-    if folder.is_dir() {
-        return Ok(());
-    }
+    let folder = std::path::absolute(folder)?;
+    let missing = folder.ancestors().take_while(|above| !above.is_dir()).count();
 
-    let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let parent = parent.unwrap_or(Path::new("."));
-    create_folder(parent)?;
-    fs::create_dir_all(folder)?;
-    folders::sync(parent)
+    modes::create_data_folder(&folder)?;
+    folder.ancestors().skip(1).take(missing).try_for_each(folders::sync)
 }

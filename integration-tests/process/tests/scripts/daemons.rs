@@ -8,9 +8,12 @@ use std::process::Command;
 
 use harness::broker::{BrokerConfig, RawKafka};
 use harness::java_or_skip;
+use harness::load::kafka_load;
+use harness::peers::broker_count;
 use harness::proc::{Port, Process, behind, binary, run, skipped, wait_until};
 use harness::zk::{ZkConfig, ZkServer, four_letter};
 use nix::sys::signal::Signal;
+use proto::kafka::ErrorCode;
 
 /// ZooKeeper and a broker.
 fn both(dir: &Path) -> (ZkServer, BrokerConfig, Process) {
@@ -32,6 +35,39 @@ fn a_hangup_is_a_clean_end() {
     again.stop();
     zookeeper.process.signal(Signal::SIGHUP);
     assert_eq!(zookeeper.process.wait().code(), Some(0));
+}
+
+#[test]
+fn other_users_have_no_right_to_new_data() {
+    let dir = tempfile::tempdir().unwrap();
+    let behind_open_umask = |program: &str, file: &Path| {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", "umask 002; exec \"$@\"", "sh"]).arg(binary(program)).arg(file);
+        Process::spawn(program, shell, &dir.path().join(format!("{program}.out")))
+    };
+    let zookeeper = ZkConfig::new(&dir.path().join("zk"));
+    let file = zookeeper.write();
+    // The server creates this folder.
+    let _ = std::fs::remove_dir(zookeeper.data_dir());
+    let _zookeeper = behind_open_umask("zk-server", &file);
+    let kafka = BrokerConfig::new(&dir.path().join("kafka"), 0, &zookeeper.connect_string(), &[]);
+    let mut broker = behind_open_umask("broker", &dir.path().join("kafka/server.properties"));
+
+    wait_until("the broker to serve", || broker_count(kafka.addr()).is_some_and(|n| n > 0));
+    let mut client = RawKafka::connect(kafka.addr()).unwrap();
+    client.await_leaders("t");
+    let batch = kafka_load::batch(10).unwrap();
+    wait_until("the append", || client.append("t", batch.clone()).error_code == ErrorCode::NONE);
+    assert!(broker.stop().success());
+
+    let find = |test: &[&str]| {
+        let mut find = Command::new("find");
+        find.args([zookeeper.data_dir(), kafka.log_dir()]).args(test);
+        run(find, b"").success()
+    };
+    assert_eq!(find(&["-perm", "/o=rwx"]), "");
+    let of_group = find(&["-perm", "-g=rw"]);
+    assert!(of_group.contains("version-2/log.1") && of_group.contains("t-0/0000"), "{of_group}");
 }
 
 /// Shells start background commands with SIGINT ignored: Ctrl-C ends the script that started them, and no server.

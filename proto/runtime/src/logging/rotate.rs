@@ -6,6 +6,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use crate::process::modes;
+
 #[derive(Debug)]
 pub(super) struct RotatingFile {
     path: PathBuf,
@@ -106,7 +108,13 @@ impl RotatingFile {
 
     /// Opens the file that the path names now. A folder that the owner has removed stays removed.
     fn reopen(&mut self) -> io::Result<()> {
-        self.file = append(&self.path)?;
+        let is_new = !self.path.exists();
+        let former = std::mem::replace(&mut self.file, append(&self.path)?);
+        // A server closes its umask after it has opened the first file. Programs that collect logs must read the later ones too.
+        if is_new && let Ok(former) = former.metadata() {
+            modes::copy_rights(&self.file, &former);
+        }
+
         let opened = self.file.metadata()?;
         self.identity = (opened.dev(), opened.ino());
         self.len = opened.len();
@@ -144,6 +152,20 @@ mod tests {
         let mut again = RotatingFile::open(&path, 10, 2).unwrap();
         again.write(b"five..\n").unwrap();
         assert_eq!(read("server.log.1").as_deref(), Some("four..\n"));
+    }
+
+    #[test]
+    fn next_file_has_the_mode_of_the_former_one() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        let mut file = RotatingFile::open(&path, 4, 1).unwrap();
+        let mode = std::os::unix::fs::PermissionsExt::from_mode(0o606);
+        std::fs::set_permissions(&path, mode).unwrap();
+
+        file.write(b"one").unwrap();
+        file.write(b"two").unwrap();
+        assert_eq!(std::fs::read(&path).unwrap(), b"two");
+        assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o606);
     }
 
     #[test]

@@ -6,14 +6,16 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use super::{folders, syncs};
+use super::{folders, modes, syncs};
 
 /// The users who may read a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Access {
+pub enum Access<'a> {
     Owner,
     /// The umask decides.
     Default,
+    /// The users who may read this other file.
+    Like(&'a Path),
 }
 
 /// Returns the usual name of an unfinished file: `path` with `.tmp` at its end.
@@ -25,11 +27,16 @@ pub fn unfinished_path(path: &Path) -> PathBuf {
 
 /// Replaces or creates `path`, and returns when it is durable. The content is first written to `unfinished`, which must be on the
 /// same file system.
-pub fn replace(path: &Path, unfinished: &Path, content: &[u8], access: Access) -> io::Result<()> {
+pub fn replace(
+    path: &Path,
+    unfinished: &Path,
+    content: &[u8],
+    access: Access<'_>,
+) -> io::Result<()> {
     debug_assert_ne!(path, unfinished);
 
     let mode = match access {
-        Access::Owner => 0o600,
+        Access::Owner | Access::Like(_) => 0o600,
         Access::Default => 0o666,
     };
     // The file of an interrupted call may have a wider mode, or another owner.
@@ -39,6 +46,9 @@ pub fn replace(path: &Path, unfinished: &Path, content: &[u8], access: Access) -
 
     let mut file =
         OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(unfinished)?;
+    if let Access::Like(model) = access {
+        modes::copy_rights(&file, &model.metadata()?);
+    }
     file.write_all(content)?;
     syncs::sync_all(&file)?;
 

@@ -11,6 +11,7 @@ pub mod java_options;
 pub mod jps;
 pub mod limits;
 pub mod memory;
+pub mod modes;
 pub mod pause;
 pub mod proc;
 pub mod progress;

@@ -44,29 +44,34 @@ impl DynamicFiles {
     pub fn backup(&self) -> io::Result<()> {
         let text = std::fs::read(&self.config)?;
         // Premise: zoo.cfg still lists the servers, so it is the operator's own text. The caller checks that.
-        write_atomically(&with_suffix(&self.config, ".bak"), &text)
+        self.replace(&with_suffix(&self.config, ".bak"), &text)
     }
 
     /// A configuration was proposed.
     pub fn write_proposed(&self, quorum: &QuorumConfig) -> io::Result<()> {
-        write_atomically(&Self::next_path(&self.config), config_lines(quorum, true).as_bytes())
+        self.replace(&Self::next_path(&self.config), config_lines(quorum, true).as_bytes())
     }
 
     /// A configuration is in use from here on.
     pub fn write_active(&self, quorum: &QuorumConfig) -> io::Result<()> {
         let dynamic = with_suffix(&self.config, &format!(".dynamic.{:x}", quorum.version));
-        write_atomically(&dynamic, config_lines(quorum, false).as_bytes())?;
+        self.replace(&dynamic, config_lines(quorum, false).as_bytes())?;
         let own = quorum.server(self.me);
         let erase_client = own.is_some_and(|server| server.client.is_some());
         let text = std::fs::read(&self.config)?;
         let named = std::fs::canonicalize(&dynamic)?;
 
         // Premise: the lines that leave zoo.cfg are in the dynamic file, which is synced. All others stay.
-        write_atomically(&self.config, &rewrite_static_config(&text, &named, erase_client))?;
+        self.replace(&self.config, &rewrite_static_config(&text, &named, erase_client))?;
         match std::fs::remove_file(Self::next_path(&self.config)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
+    }
+
+    /// Writes a file for the readers of zoo.cfg, and no others. That file may have passwords, and tools may need it.
+    fn replace(&self, path: &Path, text: &[u8]) -> io::Result<()> {
+        files::replace(path, &files::unfinished_path(path), text, Access::Like(&self.config))
     }
 }
 
@@ -117,10 +122,6 @@ fn is_dynamic_line(line: &[u8], erase_client: bool) -> bool {
         || erase_client && line.starts_with(b"clientPort")
 }
 
-fn write_atomically(path: &Path, text: &[u8]) -> io::Result<()> {
-    files::replace(path, &files::unfinished_path(path), text, Access::Default)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -155,6 +156,26 @@ mod tests {
             read("zoo.cfg"),
             format!("# ours\ntickTime=2000\ndataDir=/d\ndynamicConfigFile={}\n", named.display())
         );
+    }
+
+    #[test]
+    fn files_have_the_mode_of_the_configuration() {
+        use std::os::unix::fs::PermissionsExt;
+
+        for mode in [0o600, 0o664] {
+            let dir = tempfile::tempdir().unwrap();
+            let config = dir.path().join("zoo.cfg");
+            std::fs::write(&config, "ssl.keyStore.password=secret\n").unwrap();
+            std::fs::set_permissions(&config, PermissionsExt::from_mode(mode)).unwrap();
+
+            let files = DynamicFiles::new(config, 1);
+            files.backup().unwrap();
+            files.write_active(&quorum("1")).unwrap();
+            for name in ["zoo.cfg", "zoo.cfg.bak", "zoo.cfg.dynamic.1"] {
+                let found = dir.path().join(name).metadata().unwrap().permissions();
+                assert_eq!(found.mode() & 0o777, mode, "{name}");
+            }
+        }
     }
 
     /// Each is read again at the next start.

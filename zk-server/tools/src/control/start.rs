@@ -7,6 +7,7 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use proto_runtime::net::listen;
+use proto_runtime::process::modes;
 use proto_runtime::process::runner::Service;
 use proto_status::control::{owner_of, unit_of_main_process};
 use zk_service::config::{self, JvmFlags};
@@ -55,6 +56,11 @@ pub(super) fn run(instance: &Instance<'_>, options: &[String]) -> ExitCode {
 }
 
 fn start_process(instance: &Instance<'_>, options: &[String]) -> ExitCode {
+    // The pid file is usually the first file of the data folder. A failure shows in the next step.
+    if is_pid_file_in_data_dir(instance) {
+        let _ = modes::create_data_folder(folder_of(instance.pid_file));
+    }
+
     // No server may start that could not be stopped.
     if create_with_folder(instance.pid_file).is_err() {
         return fail_without_pid_file(instance);
@@ -120,12 +126,15 @@ fn last_message(output: &Path) -> String {
     reason.unwrap_or("the server has ended without a message").to_owned()
 }
 
+fn is_pid_file_in_data_dir(instance: &Instance<'_>) -> bool {
+    instance.value("dataDir").is_some_and(|data| Path::new(&data) == folder_of(instance.pid_file))
+}
+
 fn fail_without_pid_file(instance: &Instance<'_>) -> ExitCode {
     let folder = folder_of(instance.pid_file);
-    let is_data_dir = instance.value("dataDir").is_some_and(|data| Path::new(&data) == folder);
     let advice = if folder.is_dir() {
         advice_for_folder(folder)
-    } else if is_data_dir {
+    } else if is_pid_file_in_data_dir(instance) {
         format!(
             "{} is no folder and cannot be made one: name another dataDir in {}",
             folder.display(),

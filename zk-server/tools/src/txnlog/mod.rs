@@ -7,12 +7,14 @@ pub mod txn_text;
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
 use proto::java::properties::decode_long;
 use proto_runtime::process::console::{LossyStdout, exit_status};
+use proto_runtime::process::modes;
 use proto_runtime::{eprintln, println};
 use zk_service::store::{FolderLock, RealDisk, StoreError, cut};
 
@@ -107,7 +109,7 @@ fn run_dump(file: &str, parsed: &ArgMatches) -> Result<(), ToolError> {
 
     let mut out = BufWriter::new(LossyStdout);
     let fixed_file = format!("{file}.fixed");
-    let to = OpenOptions::new().write(true).create_new(true).open(&fixed_file).map_err(|_| {
+    let to = create_copy(&fixed_file, from.get_ref()).map_err(|_| {
         ToolError::Exit(1, format!("Recovery file {fixed_file} already exists or not writable"))
     })?;
     let mut to = BufWriter::new(to);
@@ -132,6 +134,13 @@ fn run_dump(file: &str, parsed: &ArgMatches) -> Result<(), ToolError> {
     result.map(|_| ())
 }
 
+/// Creates a file for the readers of `original`, whose znodes it gets and whose place it may take.
+fn create_copy(path: &str, original: &File) -> io::Result<File> {
+    let copy = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    modes::copy_rights(&copy, &original.metadata()?);
+    Ok(copy)
+}
+
 fn run_chop(file: &str, zxid: &str) -> Result<(), ToolError> {
     let from = open(file)?;
     let zxid = decode_long(zxid)
@@ -147,7 +156,7 @@ fn run_chop(file: &str, zxid: &str) -> Result<(), ToolError> {
         eprintln!("The former {target} is kept as {kept}");
     }
 
-    let mut to = BufWriter::new(File::create(&target)?);
+    let mut to = BufWriter::new(create_copy(&target, from.get_ref())?);
     let result = chop(from, &mut to, zxid, &mut out, &mut io::stderr().lock());
     to.flush()?;
 

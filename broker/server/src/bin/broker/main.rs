@@ -17,7 +17,7 @@ use proto_runtime::logging::{self, Console, LogConfig, Pattern};
 use proto_runtime::net::listen;
 use proto_runtime::process::runner::Service;
 use proto_runtime::process::thread_dump::ThreadDump;
-use proto_runtime::process::{java_options, jps, threads};
+use proto_runtime::process::{java_options, jps, modes, threads};
 use proto_status::control;
 
 /// The threads for signals, orphans and the log, which start before the configuration is read.
@@ -119,6 +119,7 @@ fn print_error(what: &dyn std::fmt::Display) {
 fn run(file: &Path, overrides: &[String], dump: &ThreadDump) -> anyhow::Result<()> {
     let config = start::read_config(file, overrides)?;
     let _ = proto_runtime::process::limits::raise_open_files();
+    modes::close_to_others();
     Ok(start::serve(config, Lifetime::UntilSignal, dump)?)
 }
 

@@ -22,6 +22,7 @@ use proto_client::four_letter::{self, Limits};
 use proto_runtime::logging::{self, LogConfig, Pattern, STARTUP};
 use proto_runtime::process::java_options;
 use proto_runtime::process::jps;
+use proto_runtime::process::modes;
 use proto_runtime::process::syncs;
 use proto_runtime::process::thread_dump::ThreadDump;
 use proto_runtime::process::threads;
@@ -199,6 +200,7 @@ fn serve(arguments: &[String], flags: JvmFlags, lifetime: Lifetime) -> ExitCode 
             let command = format!("{MAIN_CLASS} {}", arguments.join(" "));
             let _listed =
                 (lifetime == Lifetime::UntilSignal).then(|| jps::register_process(&command));
+            modes::close_to_others();
             run(config, Origin { file, text }, lifetime, log_file.as_deref(), &dump)
         }
         Err(error) => report_config_error(&error),

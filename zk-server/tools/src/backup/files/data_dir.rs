@@ -139,7 +139,9 @@ fn is_log(path: &Path) -> bool {
 /// Creates a data folder and its `version-2`, where they are missing.
 fn create_folders(dir: &Path, owner: Option<Owner>) -> io::Result<()> {
     let inner = dir.join(VERSION_DIR);
-    for (folder, mode) in [(dir, 0o755), (&inner, 0o700)] {
+    // The server's user must pass through the folders above its own.
+    dir.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    for (folder, mode) in [(dir, 0o750), (&inner, 0o700)] {
         if !folder.exists() {
             DirBuilder::new().recursive(true).mode(mode).create(folder)?;
             chown(folder, owner.map(|it| it.uid), owner.map(|it| it.gid))?;

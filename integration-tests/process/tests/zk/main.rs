@@ -28,6 +28,7 @@ mod ops_ensemble;
 mod options;
 mod oracle;
 mod oracle_of_two;
+mod protected_roots;
 mod quorum_port;
 mod quorum_sasl;
 mod quorum_tls;

@@ -308,3 +308,27 @@ fn our_client_logs_in_to_apaches_server() {
     let refused = zkcli(&server, &wrong, &["ls", "/"]).stderr;
     assert!(refused.contains("refuses the user bob"), "{refused}");
 }
+
+#[test]
+fn login_is_an_identity_for_protected_roots() {
+    let dir = tempfile::tempdir().unwrap();
+    let hash = zk_service::auth::digest::generate(Default::default(), "root:secret");
+    let server = config(dir.path())
+        .line("kafka.protectedRoots=/")
+        .line(&format!("DigestAuthenticationProvider.superDigest={hash}"))
+        .start_ours();
+    let create = ["create", "/brokers"];
+    assert!(!zkcli(&server, &[], &create).status.success());
+    zkcli(&server, &options(dir.path(), "bob", "builder"), &create).success();
+
+    // A client resumes its session before it logs in. Until then it cannot end that session.
+    let mut broker = harness::zk::ZkClient::connect(server.addr(), 30_000).unwrap();
+    broker.authenticate("digest", b"root:secret");
+    assert_eq!(broker.create("/controller", 1), Ok(0));
+    let resumed =
+        harness::zk::ZkClient::resume(server.addr(), &broker.ticket(), 30_000, TEST_TIMEOUT);
+    let mut resumed = resumed.unwrap();
+    assert_eq!(resumed.call(OpCode::CloseSession, &[]).unwrap().0, ErrorCode::NoAuth.code());
+    resumed.authenticate("digest", b"root:secret");
+    assert_eq!(resumed.call(OpCode::CloseSession, &[]).unwrap().0, 0);
+}

@@ -4,6 +4,7 @@
 pub mod acl;
 pub mod digest;
 pub mod ip;
+pub mod kafka;
 pub mod provider;
 pub mod sasl;
 

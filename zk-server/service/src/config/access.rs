@@ -7,6 +7,7 @@ use proto::java::text::trim;
 use super::error::ConfigError;
 use super::resolve::Settings;
 use super::sasl::{JaasText, read_sasl_logins};
+use crate::auth::kafka::KafkaRoots;
 use crate::auth::sasl::SaslLogins;
 
 const PACKAGE: &str = "org.apache.zookeeper.server.auth.";
@@ -75,6 +76,8 @@ pub struct Access {
     pub logins: SaslLogins,
     /// `IPAuthenticationProvider.usexforwardedfor`
     pub forwarded_for: bool,
+    /// `kafka.protectedRoots`
+    pub kafka_roots: KafkaRoots,
 }
 
 pub(super) fn read_access(
@@ -104,11 +107,24 @@ pub(super) fn read_access(
         any_sasl_user: set.value("letAnySaslUserDoX").map(|value| value.text),
         logins,
         forwarded_for: set.bool("IPAuthenticationProvider.usexforwardedfor"),
+        kafka_roots: read_kafka_roots(set)?,
     };
     if access.enforced {
         check_schemes(set, &access)?;
     }
     Ok(access)
+}
+
+fn read_kafka_roots(set: &Settings) -> Result<KafkaRoots, ConfigError> {
+    const KEY: &str = "kafka.protectedRoots";
+
+    KafkaRoots::parse(&set.text(KEY)).map_err(|_| {
+        ConfigError::invalid(format!(
+            "{}: write the paths at the end of the brokers' zookeeper.connect with commas, like /kafka, or / \
+             for a cluster without such a path.",
+            set.describe_key(KEY)
+        ))
+    })
 }
 
 /// Rejects a required scheme that no client can authenticate with, because it would lock all clients out.

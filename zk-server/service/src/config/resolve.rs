@@ -19,8 +19,12 @@ use super::keys;
 const NO_JMX: &str = "JMX needs a JVM, and there is none: the metrics are in mntr, in the AdminServer's monitor, and \
     for Prometheus with metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
+const UNKNOWN_OF_SECURITY: &str =
+    "this server does not know this key, so a restriction that it asks for is not in force";
+
 /// Keys whose value is several words.
-const LISTS: [&str; 3] = ["4lw.commands.whitelist", "enforce.auth.schemes", "ensembleAuthName"];
+const LISTS: [&str; 4] =
+    ["4lw.commands.whitelist", "enforce.auth.schemes", "ensembleAuthName", "kafka.protectedRoots"];
 
 /// Keys of which operators want to know the default.
 const DEFAULTS: [&str; 8] = [

@@ -57,6 +57,7 @@ fn other_value(key: &Key) -> String {
         (name, _) if name.ends_with(".enabledProtocols") || name.ends_with(".protocol") => {
             "TLSv1.2".to_owned()
         }
+        ("kafka.protectedRoots", _) => "/".to_owned(),
         ("admin.status", _) => "all".to_owned(),
         ("forceSync", _) => "no".to_owned(),
         ("version", _) => "1f".to_owned(),

@@ -70,6 +70,10 @@ pub enum Event {
     NotAuthenticated {
         client: SocketAddr,
     },
+    /// A client without an identity has tried to change Kafka's znodes, or to take a broker's session.
+    KafkaRefused {
+        client: SocketAddr,
+    },
     /// Sessions are opened faster than the connection throttle allows.
     ConnectionThrottled {
         client: SocketAddr,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::auth::Providers;
+use crate::auth::kafka::KafkaRoots;
 use crate::auth::sasl::SaslLogins;
 use crate::ids::{ServerId, SessionId};
 use crate::session::id;
@@ -27,6 +28,8 @@ pub struct Settings {
     pub providers: Providers,
     /// the JAAS file of `java.security.auth.login.config`, `superUser`, `allowSaslFailedClients`
     pub sasl: Arc<SaslLogins>,
+    /// `kafka.protectedRoots`
+    pub kafka_roots: KafkaRoots,
     /// `extendedTypesEnabled`, `emulate353TTLNodes`
     pub types: EphemeralTypes,
     /// `zookeeper.digest.enabled`
@@ -133,6 +136,7 @@ impl Default for Settings {
             max_session_timeout_ms: 60_000,
             providers: Providers::default(),
             sasl: Arc::default(),
+            kafka_roots: KafkaRoots::default(),
             types: EphemeralTypes::default(),
             digest_enabled: true,
             close_session_txn: true,

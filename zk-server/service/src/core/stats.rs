@@ -67,6 +67,8 @@ pub struct Stats {
     pub large_requests_rejected: u64,
     /// replies over `jute.maxbuffer`
     pub long_replies: u64,
+    /// writes and sessions that `kafka.protectedRoots` has refused
+    pub kafka_refusals: u64,
     /// requests that waited longer than their session's timeout; those that ended the connection
     pub stale_requests: u64,
     pub stale_requests_dropped: u64,

@@ -367,6 +367,10 @@ fn report_server(event: &Event) {
             "Closing the connection of {client}: its request waited longer than its session's timeout \
              (request_throttle_max_requests)"
         ),
+        Event::KafkaRefused { client } => tracing::warn!(
+            "The client {client} may not change Kafka's znodes: with kafka.protectedRoots, that needs a \
+             certificate, a login by SASL or the super user"
+        ),
         Event::LongReply { client, op, bytes } => tracing::warn!(
             "The reply to {op} for {client} has {bytes} bytes, which is over jute.maxbuffer: only \
              clients with a larger jute.maxbuffer can read it"

@@ -255,6 +255,7 @@ pub(crate) fn core_settings(config: &Config) -> Settings {
             ensemble: access.ensemble.then(|| access.ensemble_names.clone()),
         },
         sasl: Arc::new(sasl_logins(config)),
+        kafka_roots: access.kafka_roots.clone(),
         types: EphemeralTypes { extended: core.extended_types, emulate_353: core.emulate_353_ttl },
         digest_enabled: core.digest_enabled,
         close_session_txn: core.close_session_txn,

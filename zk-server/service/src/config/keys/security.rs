@@ -45,6 +45,9 @@ pub(super) const KEYS: &[Key] = &[
         "only authenticated clients are served").tested_by(ENFORCED),
     Key::prop("enforce.auth.schemes", Text, "", "3.7",
         "schemes that count as authenticated").tested_by(ENFORCED),
+    Key::prop("kafka.protectedRoots", Text, "", "none",
+        "Clients need an identity to [change the znodes of the Kafka clusters](zookeeper.md#kafkas-znodes) with these chroots. `/` stands for no chroot.")
+        .tested_by("protected_roots_need_an_identity_on_each_member"),
     Key::prop("letAnySaslUserDoX", Text, "", "3.4",
         "one permission for all SASL users").tested_by(LOGIN),
     Key::prop("requireKerberosConfig", Bool, "false", "3.4",

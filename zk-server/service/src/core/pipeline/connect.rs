@@ -122,6 +122,11 @@ impl Server {
     ) {
         let session = SessionId(request.session_id);
         self.stats.connection_revalidations += 1;
+        if self.is_kafka_session_denied(slot, session) {
+            self.report_kafka_refusal(slot);
+            return self.close(slot, out);
+        }
+
         let has_password = request.password == Some(&self.settings.session_password(session)[..]);
         let local = self.tracker.is_local(session);
         if self.mode == Mode::ReadOnly && !local {

@@ -19,7 +19,7 @@ use crate::core::{Event, Server};
 use crate::ids::{ConnId, SessionId};
 
 use super::admission::{Stage, is_authentication};
-use super::reply;
+use super::reply::{self, Rejection};
 use super::request::{Write, is_write};
 
 /// A request's header and where its body starts.
@@ -152,8 +152,8 @@ impl Server {
                 }
                 self.note_queued(slot);
             }
-            Err(err) if self.conns.get(slot).is_some_and(|c| c.queue.is_empty()) => {
-                self.reply_error(slot, ordered.xid, err);
+            Err(rejection) if self.conns.get(slot).is_some_and(|c| c.queue.is_empty()) => {
+                self.reject(slot, ordered.xid, rejection);
             }
             Err(_) => {
                 self.throttle_connection(slot);
@@ -179,7 +179,7 @@ impl Server {
         &mut self,
         ordered: &OrderedRequest<'_>,
         out: &mut Vec<Output>,
-    ) -> Result<i64, ErrorCode> {
+    ) -> Result<i64, Rejection> {
         let body = &ordered.frames[ordered.frame.start + HEADER..ordered.frame.end];
         let learner = self.is_learner();
         if ordered.op == OpCode::Sync {
@@ -189,9 +189,10 @@ impl Server {
 
         let mended = RepairedText::default();
         let Ok(write) = Write::read(ordered.op, body, &mended) else {
-            return Err(ErrorCode::MarshallingError);
+            return Err(ErrorCode::MarshallingError.into());
         };
 
+        self.guard_kafka_write(ordered.slot, &write)?;
         if self.settings.eager_acl_check && self.mode != Mode::Standalone {
             self.check_early(ordered.slot, &write)?;
         }
@@ -503,7 +504,7 @@ impl Server {
                     conn.queue.push_write_front(token);
                 }
             }
-            Err(err) => self.reply_error(slot, header.xid, err),
+            Err(rejection) => self.reject(slot, header.xid, rejection),
         }
     }
 
@@ -538,9 +539,13 @@ impl Server {
 
     /// Answers with an error and nothing else.
     pub(crate) fn reply_error(&mut self, slot: u32, xid: i32, err: ErrorCode) {
+        self.reject(slot, xid, err.into());
+    }
+
+    fn reject(&mut self, slot: u32, xid: i32, rejection: Rejection) {
         let zxid = self.db.last_zxid().0;
         if let Some(conn) = self.conns.get_for_write(slot) {
-            reply::write_error(&mut conn.out, xid, zxid, err);
+            reply::write_rejection(&mut conn.out, xid, zxid, rejection);
             self.stats.packets_sent += 1;
         }
     }

@@ -24,6 +24,7 @@ mod containers;
 pub(crate) mod dispatch;
 mod ensemble_input;
 pub(crate) mod forward;
+mod kafka_guard;
 mod multi_read;
 mod precheck;
 pub mod prep;

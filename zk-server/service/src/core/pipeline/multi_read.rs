@@ -45,7 +45,11 @@ pub(super) fn multi_read(read: &mut Read<'_>, r: &mut Reader<'_>) -> Result<(), 
 }
 
 fn answer_op(read: &mut Read<'_>, op: OpCode, path: &str) {
-    let found = read.find_readable(path).map(|(id, _)| id);
+    let found = if op == OpCode::GetChildren {
+        read.find_readable(path).map(|(id, _)| id)
+    } else {
+        read.find_with_data(path)
+    };
     let header = |op: OpCode, err| MultiHeader { op: op.code(), done: false, err };
     match found {
         Err(err) => {

@@ -311,6 +311,16 @@ impl Read<'_> {
         Ok((id, node))
     }
 
+    /// A node whose data the client may read.
+    pub(super) fn find_with_data(&self, path: &str) -> Result<NodeId, ErrorCode> {
+        let (id, _) = self.find_readable(path)?;
+        let roots = &self.settings.kafka_roots;
+        if roots.restricts(self.ids) && roots.is_secret(path) {
+            return Err(ErrorCode::NoAuth);
+        }
+        Ok(id)
+    }
+
     fn exists(&mut self, request: PathWatchRequest<'_>) -> Result<(), Failed> {
         if request.path.contains('\0') {
             return Err(ErrorCode::BadArguments.into());
@@ -331,7 +341,7 @@ impl Read<'_> {
     }
 
     fn get_data(&mut self, request: PathWatchRequest<'_>) -> Result<(), Failed> {
-        let (id, _) = self.find_readable(request.path)?;
+        let id = self.find_with_data(request.path)?;
         if request.watch {
             self.watches.add(request.path, self.watcher, Mode::DATA)?;
         }

@@ -13,6 +13,7 @@ use super::branches;
 use super::tree::{PublicTree, needs_login};
 use crate::admin::AdminState;
 use crate::auth::acl::format_permissions;
+use crate::auth::kafka::SECRET_PATHS;
 use crate::tree::acls::AclList;
 use crate::tree::ephemeral::EphemeralType;
 use crate::tree::nodes::{NodeId, ROOT};
@@ -24,8 +25,6 @@ const MAX_DUMPED_BYTES: usize = 512;
 const MAX_ACL_ENTRIES: usize = 100;
 /// Znodes in each list of the largest.
 const LISTED_ZNODES: usize = 20;
-/// Parts of the paths where Kafka keeps credentials and passwords, by default readable for `world`.
-const SECRET_PATHS: [&str; 3] = ["/config/users/", "/config/brokers/", "/delegation_token/"];
 
 pub(super) fn link_cell(text: &str, path: &str) -> Cell {
     Cell::Link(text.to_owned(), Subject::Znode(path.to_owned()).href())

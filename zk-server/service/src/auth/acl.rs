@@ -24,6 +24,11 @@ pub fn format_permissions(bits: i32) -> String {
     .collect()
 }
 
+/// Whether a client is the super user.
+pub fn is_super(ids: &[Identity]) -> bool {
+    ids.iter().any(|id| &*id.scheme == "super")
+}
+
 /// May a client with these identities do one of `perm`?
 pub fn check(
     providers: &Providers,
@@ -34,7 +39,7 @@ pub fn check(
     if acl.world_perms() & perm != 0 || acl.is_empty() || providers.skip_acl {
         return Ok(());
     }
-    if ids.iter().any(|id| &*id.scheme == "super") {
+    if is_super(ids) {
         return Ok(());
     }
 

@@ -149,11 +149,7 @@ impl Core {
 
     /// Looks into the server, if one runs; for four-letter words, administration and metrics.
     pub fn with_server<T>(&self, look: impl FnOnce(&mut Server) -> T) -> Option<T> {
-        match &mut self.lock().machine {
-            Machine::Alone(server) => Some(look(server)),
-            Machine::Member(peer) => peer.server_mut().map(look),
-            Machine::Restoring(_) | Machine::Idle => None,
-        }
+        self.lock().server_mut().map(look)
     }
 
     /// Whether the disk of a data folder is nearly full.
@@ -253,8 +249,12 @@ impl Core {
 
     /// An operator's snapshot takes the place of everything that this server has, or its ensemble; clients
     /// are disconnected. The receiver is notified when the files have it, those of a quorum in an ensemble,
-    /// or why it was not taken.
-    pub fn restore(&self, database: Box<Database>) -> oneshot::Receiver<Result<(), String>> {
+    /// or why it was not taken. `permit` sees the server that is replaced, under the same lock.
+    pub fn restore<E>(
+        &self,
+        database: Box<Database>,
+        permit: impl FnOnce(Option<&mut Server>) -> Result<(), E>,
+    ) -> Result<oneshot::Receiver<Result<(), String>>, E> {
         let (sender, receiver) = oneshot::channel();
         let mut after = AfterUnlock::default();
         {
@@ -262,9 +262,10 @@ impl Core {
             if state.restoring.is_some() {
                 // The receiver is dropped if the operator has disconnected.
                 let _ = sender.send(Err("another snapshot is being restored".to_owned()));
-                return receiver;
+                return Ok(receiver);
             }
 
+            permit(state.server_mut())?;
             state.restoring = Some(sender);
             if let Machine::Member(_) = state.machine {
                 let now = self.clock.now();
@@ -276,7 +277,7 @@ impl Core {
         }
 
         self.finish(after);
-        receiver
+        Ok(receiver)
     }
 
     /// Restores a standalone server. New zxids continue after the last assigned one, as in Java, so none is used twice.
@@ -661,6 +662,14 @@ impl Core {
 }
 
 impl State {
+    fn server_mut(&mut self) -> Option<&mut Server> {
+        match &mut self.machine {
+            Machine::Alone(server) => Some(server),
+            Machine::Member(peer) => peer.server_mut(),
+            Machine::Restoring(_) | Machine::Idle => None,
+        }
+    }
+
     fn finish_restore(&mut self, result: Result<(), String>) {
         if let Some(sender) = self.restoring.take() {
             // The receiver is dropped if the operator has disconnected.

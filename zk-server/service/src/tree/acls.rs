@@ -212,8 +212,9 @@ impl AclTable {
         Arc::make_mut(&mut self.lists).insert(key, Arc::new(AclList::new(bytes)));
     }
 
+    /// Counts a znode of a snapshot, also one whose key is unknown.
     pub fn add_use(&mut self, key: i32) {
-        if key != OPEN && self.lists.contains_key(&key) {
+        if key != OPEN {
             *self.uses.entry(key).or_default() += 1;
         }
     }

@@ -1,4 +1,8 @@
-//! Refusals that Apache's AdminServer does not have: requests of other sites, and invented users where logins are required.
+//! Refusals that Apache's AdminServer does not have: requests of other sites, invented users where logins are required, and
+//! users without rights on some znode.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
 
 use harness::proc::exchange;
 use proto::zk::OpCode;
@@ -6,18 +10,25 @@ use proto::zk::acl::{Acl, Id, perms};
 use proto::zk::request::CreateRequest;
 use zk_service::auth::digest;
 
-use super::{RESTORE, SHED, SNAPSHOT, Side, root_acl};
+use super::{ADMIN, RESTORE, SHED, SNAPSHOT, Side, root_acl};
 
-/// Whether the three commands admit a request. They must agree.
-fn is_admitted(side: &Side, host: &str, login: &str) -> bool {
-    let statuses = [("GET", SNAPSHOT), ("POST", RESTORE), ("POST", SHED)].map(|(method, path)| {
+/// The statuses of `snapshot`, `restore` and `shed_connections` for an admitted request without a body.
+const ADMITTED: [u16; 3] = [200, 500, 400];
+
+fn statuses(side: &Side, host: &str, login: &str) -> [u16; 3] {
+    [("GET", SNAPSHOT), ("POST", RESTORE), ("POST", SHED)].map(|(method, path)| {
         let request = format!(
             "{method} {path} HTTP/1.0\r\nHost: {host}\r\nAuthorization: {login}\r\nContent-Length: 0\r\n\r\n"
         );
         let answer = exchange(side.admin.addr(), request.as_bytes());
         String::from_utf8_lossy(&answer).split(' ').nth(1).unwrap().parse::<u16>().unwrap()
-    });
-    assert!([[200, 500, 400], [403; 3]].contains(&statuses), "{host} {login}: {statuses:?}");
+    })
+}
+
+/// Whether the three commands admit a request. They must agree.
+fn is_admitted(side: &Side, host: &str, login: &str) -> bool {
+    let statuses = statuses(side, host, login);
+    assert!([ADMITTED, [403; 3]].contains(&statuses), "{host} {login}: {statuses:?}");
     statuses[0] == 200
 }
 
@@ -74,21 +85,72 @@ fn invented_user_needs_localhost_and_no_proxy() {
     }
 }
 
+fn super_line() -> String {
+    let hash = digest::generate(Default::default(), "super:secret");
+    format!("DigestAuthenticationProvider.superDigest={hash}")
+}
+
+fn create_with_acl(side: &Side, path: &str, entry: Acl<'_>) {
+    let request = CreateRequest { path, data: None, acl: vec![entry], flags: 0 };
+    side.client().must(OpCode::Create, &request);
+}
+
 #[test]
-fn invented_user_must_be_local_where_a_znode_has_an_acl() {
+fn snapshot_and_restore_respect_the_acl_of_each_znode() {
+    let hash = digest::generate(Default::default(), "owner:secret");
+    let of_owner = Acl::new(perms::ALL, Id::new("digest", &hash));
     // The first list is also that of /zookeeper/config.
-    for entry in [Acl::READ, Acl::new(perms::ALL, Id::new("digest", "owner:hash"))] {
-        let mut side = start_with_named_user(&["admin.status=all"]);
+    for (entry, of_others) in [(Acl::READ, 200), (of_owner, 403)] {
+        let mut side = start_with_named_user(&["admin.status=all", &super_line()]);
+        assert!(is_admitted(&side, "pi-node13", "digest any:word"));
+        create_with_acl(&side, "/zookeeper/own", Acl::READ);
+        assert!(is_admitted(&side, "localhost", "digest any:word"));
+        create_with_acl(&side, "/own", entry);
+
         // The second round has the tree of a snapshot.
         for _ in 0..2 {
-            assert!(is_admitted(&side, "pi-node13", "digest any:word"));
+            assert!(!is_admitted(&side, "pi-node13", "digest any:word"));
+            for login in ["digest any:word", "digest admin:secret", "ip"] {
+                assert_eq!(statuses(&side, "localhost", login), [of_others, 403, 400], "{login}");
+            }
+            assert_eq!(statuses(&side, "localhost", "digest owner:secret"), [200, 403, 400]);
+            assert!(is_admitted(&side, "pi-node13", "digest super:secret"));
             side.server = None;
             side.server = Some(side.config.start_ours());
         }
-        let request = CreateRequest { path: "/own", data: None, acl: vec![entry], flags: 0 };
-        side.client().must(OpCode::Create, &request);
-        let logins = ["digest any:word", "digest admin:secret"];
-        assert_eq!(logins.map(|login| is_admitted(&side, "pi-node13", login)), [false, true]);
-        assert!(is_admitted(&side, "localhost", "digest any:word"));
     }
+}
+
+#[test]
+fn znode_that_is_protected_during_the_upload_stops_a_restore() {
+    let side = Side::ours(&[]);
+    let snapshot = side.snapshot(SNAPSHOT, &[ADMIN]).body;
+    let mut upload = TcpStream::connect(side.admin.addr()).unwrap();
+    let head = format!(
+        "POST {RESTORE} HTTP/1.1\r\nHost: localhost\r\nAuthorization: digest any:word\r\nConnection: close\r\n\
+         Expect: 100-continue\r\nContent-Length: {}\r\n\r\n",
+        snapshot.len()
+    );
+    upload.write_all(head.as_bytes()).unwrap();
+
+    // The server asks for the body after its first check.
+    let mut interim = *b"HTTP/1.1 100 Continue\r\n\r\n";
+    upload.read_exact(&mut interim).unwrap();
+    assert!(interim.starts_with(b"HTTP/1.1 100"));
+    create_with_acl(&side, "/own", Acl::READ);
+
+    upload.write_all(&snapshot).unwrap();
+    let mut answer = String::new();
+    upload.read_to_string(&mut answer).unwrap();
+    assert!(answer.starts_with("HTTP/1.1 403"), "{answer}");
+    assert!(side.client().synced("/own").unwrap().is_some());
+}
+
+#[test]
+fn snapshot_and_restore_need_an_identity_with_protected_roots() {
+    let side = Side::ours(&["kafka.protectedRoots=/kafka", "skipACL=yes", &super_line()]);
+    for login in ["digest any:word", "ip"] {
+        assert_eq!(statuses(&side, "localhost", login), [403, 403, 400], "{login}");
+    }
+    assert!(is_admitted(&side, "localhost", "digest super:secret"));
 }

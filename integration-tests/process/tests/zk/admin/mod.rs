@@ -309,19 +309,24 @@ fn only_administrators_of_the_root_may_run_snapshot_and_restore() {
                 root_acl(&mut side.client(), acl.clone());
             }
             for request in requests {
-                let ask = |side: &Side| {
+                let ask = |side: &Side, restore_status: u16| {
                     let path = format!("{SNAPSHOT}?streaming=false");
                     let get = side.snapshot(&path, request);
                     // Nothing is restored by it, so that it may be asked often.
                     let post = side.restore(request, b"no snapshot");
-                    assert_eq!(post.status, if get.status == 200 { 500 } else { get.status });
-                    let bodies = [&get, &post]
-                        .map(|answer| (answer.status < 500).then(|| answer.body.clone()));
+                    let is_admitted = get.status == 200;
+                    assert_eq!(post.status, if is_admitted { restore_status } else { get.status });
+                    let bodies = [
+                        (get.status < 500).then(|| get.body.clone()),
+                        (post.status < 500 && !is_admitted).then(|| post.body.clone()),
+                    ];
                     let bodies = bodies
                         .map(|body| body.map(|body| String::from_utf8_lossy(&body).into_owned()));
                     (outline(&get), keys(&get), keys(&post), bodies)
                 };
-                let java = theirs.answer(&format!("{request:?}"), ask);
+                let java = theirs.answer(&format!("{request:?}"), |side| ask(side, 500));
+                // Only our server keeps a protected znode from a restore.
+                let ask = |side| ask(side, if acl == [Acl::OPEN] { 500 } else { 403 });
                 if request.contains(&from) && acl == [Acl::OPEN] {
                     // The client port is on loopback, which the client of a proxy does not reach.
                     assert_eq!(ask(&ours).0.0, 403);

@@ -5,7 +5,7 @@
 //! also meet the demands of a client port, of the status page for `Host`, and, unless it is local, of the other znodes' ACLs. A
 //! request under the name of another site needs a password that the operator has set.
 //!
-//! The same rules apply to the command `shed_connections`.
+//! The same rules apply to the command `shed_connections`. The other two also need [rights on all znodes](super::rights).
 
 use std::net::IpAddr;
 
@@ -59,11 +59,12 @@ const PROTECTED_ZNODES: Refused = Refused {
           the ACL of / names",
 };
 
+/// Returns the identities of a client that is admitted.
 pub(super) fn check(
     request: &Request,
     admin: &AdminState,
     endpoint: &Endpoint,
-) -> Result<(), Refused> {
+) -> Result<Vec<Identity>, Refused> {
     let Some(header) = &request.authorization else {
         return Err(MISSING);
     };
@@ -120,17 +121,18 @@ pub(super) fn check(
         };
 
         // A browser lends its address and its certificate to any site, but no password.
-        match (scheme, is_named) {
+        let verdict = match (scheme, is_named) {
             ("digest", true) => Ok(()),
             (_, false) if !has_page_host => Err(NOT_LOCALHOST),
             _ if !has_own_host => Err(FOREIGN_HOST),
             ("x509", true) => Ok(()),
             _ if !meets_client_port(request, scheme, admin, reaches) => Err(NO_LOGIN),
-            // Scripts on this machine take and restore snapshots as they do with Apache's server.
+            // Scripts on this machine need no entry in the ACL of the root, as with Apache's server.
             _ if is_local => Ok(()),
             (_, false) if !tree.acls().uses().all(is_open) => Err(PROTECTED_ZNODES),
             _ => Ok(()),
-        }
+        };
+        verdict.map(|()| ids)
     });
     checked.unwrap_or(Err(FAILED))
 }
@@ -138,8 +140,7 @@ pub(super) fn check(
 /// Whether a client is the super user, or has all permissions by the entries for its own identity.
 fn is_named(list: &AclList, ids: &[Identity]) -> bool {
     let own = list.iter().filter(|entry| ids.iter().any(|id| id.as_id() == entry.id));
-    own.fold(0, |all, entry| all | entry.perms) & perms::ALL == perms::ALL
-        || ids.iter().any(|id| &*id.scheme == "super")
+    own.fold(0, |all, entry| all | entry.perms) & perms::ALL == perms::ALL || acl::is_super(ids)
 }
 
 /// Whether the request cannot be one of another site. A browser always sends `Host`.

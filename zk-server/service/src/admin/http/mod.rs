@@ -4,6 +4,7 @@
 mod access;
 mod commands;
 mod member;
+mod rights;
 mod shed;
 mod snapshots;
 mod status;
@@ -20,7 +21,7 @@ use serde_json::{Map, Value, json};
 
 use crate::admin::AdminState;
 use crate::config::Admin;
-use access::Endpoint;
+use access::{Endpoint, Refused};
 use commands::Run;
 use status::StatusPage;
 
@@ -134,18 +135,20 @@ async fn answer(mut request: Request, admin: &AdminState, endpoint: &Endpoint) -
         return error_response(status, command.name, error);
     }
 
-    if !matches!(command.run, Run::Get(_))
-        && let Err(access::Refused { status, why }) = access::check(&request, admin, endpoint)
-    {
-        tracing::warn!("{} of {} is refused: {why}", command.name, request.peer);
-        return error_response(status, command.name, why);
-    }
+    let checked = match command.run {
+        Run::Get(_) => Ok(Vec::new()),
+        _ => access::check(&request, admin, endpoint),
+    };
+    let ids = match checked {
+        Ok(ids) => ids,
+        Err(refused) => return refusal_response(command.name, &request, &refused),
+    };
 
     match command.run {
         Run::Get(run) if gets => json_response(200, command.name, run(&request, admin)),
-        Run::Snapshot if gets => snapshots::snapshot(&request, admin).await,
+        Run::Snapshot if gets => snapshots::snapshot(&request, admin, ids).await,
         Run::Restore if request.method == Method::POST => {
-            snapshots::restore(&mut request, admin).await
+            snapshots::restore(&mut request, admin, &ids).await
         }
         Run::ShedConnections if request.method == Method::POST => {
             shed::shed_connections(&mut request, admin).await
@@ -166,6 +169,12 @@ fn command_index_page(base: &str) -> String {
         page.push_str(&format!("<a href=\"{base}/{name}\">{name}</a>\n<br/>\n"));
     }
     page
+}
+
+/// Logs a refusal, and returns its answer.
+fn refusal_response(command: &str, request: &Request, refused: &Refused) -> Response {
+    tracing::warn!("{command} of {} is refused: {}", request.peer, refused.why);
+    error_response(refused.status, command, refused.why)
 }
 
 fn error_response(status: u16, command: &str, error: &str) -> Response {

@@ -8,19 +8,36 @@ use proto_status::http::{Content, Request, Response};
 use serde_json::json;
 
 use super::commands::Body;
-use super::{error_response, json_response};
+use super::rights::{self, FrozenTree};
+use super::{error_response, json_response, refusal_response};
 use crate::admin::AdminState;
+use crate::auth::Identity;
 use crate::net::deferred_flush;
 use crate::store::DiskFile;
 use crate::store::snapshot_upload::{Incoming, Received, SnapshotUploadError};
 use crate::threads::log::Taken;
 
-pub(super) async fn snapshot(request: &Request, admin: &AdminState) -> Response {
+pub(super) async fn snapshot(
+    request: &Request,
+    admin: &AdminState,
+    ids: Vec<Identity>,
+) -> Response {
     const NAME: &str = "snapshot";
 
     if let Some(refusal) = disabled_response(NAME, admin.config.admin.snapshot, admin) {
         return refusal;
     }
+
+    let Some(frozen) = admin.core.with_server(|server| FrozenTree::new(server)) else {
+        let error = "This ZooKeeper instance is not currently serving requests";
+        return error_response(200, NAME, error);
+    };
+    let image = match tokio::task::spawn_blocking(move || frozen.into_image_for(&ids)).await {
+        Ok(Ok(image)) => image,
+        Ok(Err(refused)) => return refusal_response(NAME, request, &refused),
+        Err(error) => return error_response(500, NAME, &error.to_string()),
+    };
+
     if !admin.snapshot_rate_limit.snapshots.try_acquire() {
         admin.snapshot_rate_limit.lock().snapshots_limited += 1;
         return rate_limited_response(NAME);
@@ -28,11 +45,6 @@ pub(super) async fn snapshot(request: &Request, admin: &AdminState) -> Response 
 
     let streaming = request.query.iter().find(|(name, _)| name == "streaming");
     let streaming = streaming.is_none_or(|(_, value)| value.eq_ignore_ascii_case("true"));
-    let Some(image) = admin.core.with_server(|server| server.image()) else {
-        let error = "This ZooKeeper instance is not currently serving requests";
-        return error_response(200, NAME, error);
-    };
-
     let why = match admin.log.take_snapshot(image).await {
         Ok(Ok(taken)) => return snapshot_response(taken, streaming),
         Ok(Err(error)) => error.to_string(),
@@ -78,14 +90,22 @@ impl Read for FromFile {
     }
 }
 
-pub(super) async fn restore(request: &mut Request, admin: &AdminState) -> Response {
+pub(super) async fn restore(
+    request: &mut Request,
+    admin: &AdminState,
+    ids: &[Identity],
+) -> Response {
     const NAME: &str = "restore";
 
     if let Some(refusal) = disabled_response(NAME, admin.config.admin.restore, admin) {
         return refusal;
     }
 
-    // Which does not count as one.
+    // Neither of these refusals counts for the rate limit.
+    if let Some(Err(refused)) = admin.core.with_server(|server| rights::check_restore(server, ids))
+    {
+        return refusal_response(NAME, request, &refused);
+    }
     if let Some(Some(why)) = admin.core.with_peer(|peer| peer.restore_obstacle()) {
         return restore_failure(503, &why, request, admin);
     }
@@ -95,7 +115,7 @@ pub(super) async fn restore(request: &mut Request, admin: &AdminState) -> Respon
     }
 
     let begun = Instant::now();
-    let (status, why) = match try_restore(request, admin).await {
+    let (status, why) = match try_restore(request, admin, ids).await {
         Ok(zxid) => {
             let ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
             tracing::info!("Restore taken in {ms} ms");
@@ -117,7 +137,11 @@ fn restore_failure(status: u16, why: &str, request: &Request, admin: &AdminState
 
 /// The zxid of the snapshot that is the state of this server, or its ensemble, from here on; or the
 /// status and why it is not.
-async fn try_restore(request: &mut Request, admin: &AdminState) -> Result<i64, (u16, String)> {
+async fn try_restore(
+    request: &mut Request,
+    admin: &AdminState,
+    ids: &[Identity],
+) -> Result<i64, (u16, String)> {
     let mut incoming = admin.intake.begin(request.body.length()).map_err(internal_error)?;
     loop {
         let piece = request.body.next_chunk().await;
@@ -145,7 +169,12 @@ async fn try_restore(request: &mut Request, admin: &AdminState) -> Result<i64, (
         tracing::warn!("The digest in the snapshot is not that of the tree it gives");
     }
 
-    match admin.core.restore(database).await {
+    // A client may have protected a znode during the upload.
+    let restored = admin.core.restore(database, |server| match server {
+        Some(server) => rights::check_restore(server, ids),
+        None => Err(rights::NOT_SERVING),
+    });
+    match restored.map_err(|refused| (refused.status, refused.why.to_owned()))?.await {
         Ok(Ok(())) => Ok(zxid.0),
         Ok(Err(why)) => Err((503, why)),
         Err(_) => Err((503, "the server is stopping".to_owned())),

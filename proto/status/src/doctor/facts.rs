@@ -32,6 +32,8 @@ pub const MAX_BUFFER_OPTION: &str = "-Djute.maxbuffer";
 /// Keys with the free bytes below which ZooKeeper and a broker refuse writes.
 pub const ZOOKEEPER_MIN_FREE: &str = "diskMinFreeBytes";
 pub const BROKER_MIN_FREE: &str = "log.dir.min.free.bytes";
+/// Key of `zoo.cfg` with the chroots in which a client needs an identity.
+pub const PROTECTED_ROOTS: &str = "kafka.protectedRoots";
 
 /// A data folder on its disk.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -18,7 +18,8 @@ const LEFT_OUT: &str = "[left out]";
 const ZOOKEEPER_KEYS: &str = "4lw.commands.whitelist admin.enableServer admin.forceHttps admin.needClientAuth \
     admin.restore.enabled admin.serverAddress admin.serverPort admin.snapshot.enabled audit.enable autopurge.purgeInterval \
     autopurge.snapRetainCount client.portUnification clientPort clientPortAddress cnxTimeout dataDir dataLogDir \
-    dynamicConfigFile electionAlg fips-mode forceSync globalOutstandingLimit initLimit jute.maxbuffer leaderServes \
+    dynamicConfigFile electionAlg enforce.auth.enabled enforce.auth.schemes fips-mode forceSync globalOutstandingLimit \
+    initLimit jute.maxbuffer kafka.protectedRoots leaderServes \
     localSessionsEnabled localSessionsUpgradingEnabled maxClientCnxns maxCnxns maxSessionTimeout metricsProvider.className \
     metricsProvider.httpHost metricsProvider.httpPort \
     minSessionTimeout multiAddress.enabled observerMasterPort oraclePath peerType portUnification \
@@ -28,7 +29,7 @@ const ZOOKEEPER_KEYS: &str = "4lw.commands.whitelist admin.enableServer admin.fo
     tickTime version";
 /// Keys of `zoo.cfg` behind `ssl.` and `ssl.quorum.`.
 const ZOOKEEPER_TLS_KEYS: &str = "allowReverseDnsLookup allowWeakCertificates clientAuth clientHostnameVerification \
-    crl crl.location enabledProtocols hostnameVerification \
+    client.keyStore.location crl crl.location enabledProtocols hostnameVerification server.trustStore.location \
     keyStore.location keyStore.password keyStore.type trustStore.location trustStore.password trustStore.type";
 /// Keys of `zoo.cfg` that end with a number.
 const ZOOKEEPER_FAMILIES: [&str; 4] = ["server", "group", "weight", "authProvider"];

@@ -20,8 +20,8 @@ use proto_security::notes::{FAILED_LOGINS, KEPT_CERTIFICATES};
 use proto_security::secrets::{HIDDEN, shown_value};
 
 use super::facts::{
-    ConfigFile, Ensemble, Folder, Kind, MAX_BUFFER_OPTION, Machine, Server, TakenPort,
-    ZOOKEEPER_MIN_FREE, is_local,
+    ConfigFile, Ensemble, Folder, Kind, MAX_BUFFER_OPTION, Machine, PROTECTED_ROOTS, Server,
+    TakenPort, ZOOKEEPER_MIN_FREE, is_local,
 };
 use super::harmless::is_known_key;
 use super::service_user::ServiceUser;
@@ -263,7 +263,8 @@ fn add_options(file: &mut ConfigFile, server: &ServerProcess) {
     let options = values.flatten().chain(arguments).filter_map(|word| {
         let (name, value) = word.split_once('=')?;
         let key = name.strip_prefix("-Dzookeeper.").unwrap_or(name);
-        let is_read = [MAX_BUFFER_OPTION, ZOOKEEPER_MIN_FREE, "forceSync"].contains(&key)
+        let is_read = [MAX_BUFFER_OPTION, ZOOKEEPER_MIN_FREE, PROTECTED_ROOTS, "forceSync"]
+            .contains(&key)
             || key.starts_with("admin.");
         (is_read && is_known_key(file.kind, key, None))
             .then(|| (key.to_owned(), value.to_owned(), 0))

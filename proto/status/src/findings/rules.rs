@@ -201,9 +201,13 @@ rules! {
     /// A znode's data, or its list of children, is larger than 80 % of `jute.maxbuffer`. The doctor reads the first 20,000 znodes,
     /// level by level. It takes `jute.maxbuffer` from the options of the running server, or else uses the default.
     LargeZnode: Some("znode"), None;
-    /// Any client on another machine can download a snapshot from the AdminServer. The doctor reads `zoo.cfg`, the options of the
-    /// running server, and the ACL of `/`. It does not know whether a firewall protects the port.
+    /// Any client on another machine can download a snapshot from the AdminServer, unless an ACL protects a znode. The doctor reads
+    /// `zoo.cfg`, the options of the running server, and the ACL of `/`. It does not know whether a firewall protects the
+    /// port.
     OpenAdmin: Some("admin"), None;
+    /// The brokers use ZooKeeper's port with TLS, but a client without a certificate can change their znodes on the other port.
+    /// `deploy.sh --secure` [protects them](zookeeper.md#kafkas-znodes).
+    OpenZnodes: Some("open-znodes"), None;
     /// ZooKeeper does not grant the timeout that the broker asks for in `zookeeper.session.timeout.ms`.
     SessionTimeout: Some("session"), None;
     /// Two brokers have the same `broker.id` or `node.id`.

@@ -477,6 +477,15 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "port 8080 may copy or replace all znodes",
     ),
     (
+        "open-znodes",
+        |f| {
+            lines(f, Kind::ZooKeeper, "secureClientPort", "2281");
+            lines(f, Kind::Broker, "zookeeper.connect", "pi1:2281,pi2:2281,pi3:2281");
+            lines(f, Kind::Broker, "zookeeper.ssl.client.enable", "true");
+        },
+        "a client without a certificate can change Kafka's topics",
+    ),
+    (
         "brokers",
         |f| f.kafka = Some(Err(Unanswered::NoKeys("pi1:9093".into()))),
         "not asked: pi1:9093 has listeners for TLS",

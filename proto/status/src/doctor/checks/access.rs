@@ -1,13 +1,15 @@
-//! Checks of certificates, of the servers' logins, of the AdminServer, and of the doctor's own rights.
+//! Checks of certificates, of the servers' logins, of the AdminServer, of Kafka's znodes, and of the doctor's own rights.
 
 use std::collections::BTreeSet;
 
 use proto::escape::{name_or, shell_word};
+use proto::quorum::PortKind;
+use proto::zk::client::ConnectString;
 
 use super::clocks::set_clock_command;
 use super::machines::findings_per_item;
 use crate::doctor::SCRIPTS;
-use crate::doctor::facts::{ConfigFile, Facts, Kind, is_local};
+use crate::doctor::facts::{ConfigFile, Facts, Kind, PROTECTED_ROOTS, is_local};
 use crate::findings::rules::certificate_level;
 use crate::findings::{Finding, Level, Rule};
 
@@ -73,10 +75,10 @@ fn serves_snapshots_to_all(file: &ConfigFile) -> bool {
     let needs_login = file.has_value("sessionRequireClientSASLAuth", "true")
         || file.has_value("enforce.auth.enabled", "true")
             && file.value("enforce.auth.schemes").is_some_and(|schemes| !schemes.contains("ip"));
-    !(is_disabled || is_private || needs_login)
+    !(is_disabled || is_private || needs_login || file.value(PROTECTED_ROOTS).is_some())
 }
 
-/// The commands `snapshot` and `restore` accept any user that has all rights on the root.
+/// The commands `snapshot` and `restore` accept any user while no ACL protects a znode.
 pub(super) fn check_admin_commands(facts: &Facts) -> Vec<Finding> {
     if !facts.tree().is_some_and(|tree| tree.is_root_open) {
         return Vec::new();
@@ -87,12 +89,58 @@ pub(super) fn check_admin_commands(facts: &Facts) -> Vec<Finding> {
     open.map(|(machine, file)| {
         let port = file.value("admin.serverPort").unwrap_or("8080");
         let sentence = format!(
-            "any client that reaches port {port} may copy or replace all znodes: / is open to all"
+            "any client that reaches port {port} may copy or replace all znodes, as long as no ACL protects one"
         );
         let command = "set admin.serverAddress=127.0.0.1";
         Rule::OpenAdmin.warning(sentence, command).at_key(machine, file, "admin.serverAddress")
     })
     .collect()
+}
+
+/// Whether a client with neither a certificate nor a login gets a session on the port without TLS.
+fn serves_strangers(file: &ConfigFile, id: Option<i64>) -> bool {
+    let is_proof = |scheme: &str| matches!(scheme.trim(), "sasl" | "x509");
+    let schemes = file.value("enforce.auth.schemes");
+    let needs_identity = file.has_value("sessionRequireClientSASLAuth", "true")
+        || file.has_value("enforce.auth.enabled", "true")
+            && schemes.is_some_and(|schemes| schemes.split(',').all(is_proof));
+    file.client_address(id, PortKind::Plain).is_some() && !needs_identity
+}
+
+/// Returns the chroots of the brokers that connect to this port with TLS.
+fn chroots_behind(facts: &Facts, port: u16) -> BTreeSet<String> {
+    let files = facts.broker_files().map(|(_, file)| file);
+    let with_tls = files.filter(|file| file.has_value("zookeeper.ssl.client.enable", "true"));
+    with_tls
+        .filter_map(|file| ConnectString::parse(file.value("zookeeper.connect")?).ok())
+        .filter(|connect| connect.servers.iter().any(|server| server.port == port))
+        .map(|connect| format!("/{}", connect.chroot.as_str().trim_start_matches('/')))
+        .collect()
+}
+
+/// The port without TLS leads around the brokers' certificates and ACLs, even if only its own machine reaches it.
+pub(super) fn check_open_znodes(facts: &Facts) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for (machine, file) in facts.files(Kind::ZooKeeper) {
+        let id = machine.server_id(file);
+        let Some(secure) = file.client_address(id, PortKind::Tls) else {
+            continue;
+        };
+
+        let listed = file.value(PROTECTED_ROOTS).into_iter().flat_map(|roots| roots.split(','));
+        let protected: BTreeSet<String> = listed.map(|root| root.trim().to_owned()).collect();
+        let used = chroots_behind(facts, secure.port);
+        if used.is_subset(&protected) || !serves_strangers(file, id) {
+            continue;
+        }
+
+        let roots = Vec::from_iter(used.union(&protected).map(String::as_str)).join(",");
+        let sentence = "a client without a certificate can change Kafka's topics and ACLs on ZooKeeper's port without TLS";
+        let command = format!("run deploy.sh --secure, or set {PROTECTED_ROOTS}={roots}");
+        let finding = Rule::OpenZnodes.warning(sentence, command);
+        found.push(finding.at_key(machine, file, PROTECTED_ROOTS));
+    }
+    found
 }
 
 pub(super) fn check_rights(facts: &Facts) -> Vec<Finding> {

@@ -72,6 +72,7 @@ const CHECKS: &[Check] = &[
     ensemble::check_init_limit,
     ensemble::check_znode_sizes,
     access::check_admin_commands,
+    access::check_open_znodes,
 ];
 
 /// Returns all findings, errors first.

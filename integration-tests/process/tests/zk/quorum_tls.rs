@@ -59,6 +59,40 @@ fn servers_connect_with_tls() {
 }
 
 #[test]
+fn members_with_a_certificate_for_each_direction_elect_a_leader() {
+    let java = java_or_skip!();
+    let dir = tempfile::tempdir().unwrap();
+    // Neither of two members has a quorum without the other, and each opens one of their connections.
+    let mut ensemble = Ensemble::local(dir.path(), 2, 0).java(java).line("sslQuorum=true");
+    for (purpose, key_store, trust_store) in [
+        ("serverAuth", "keyStore", "trustStore"),
+        ("clientAuth", "client.keyStore", "server.trustStore"),
+    ] {
+        let ca = Authority::new(&dir.path().join(purpose));
+        let extensions = format!("DNS:localhost,IP:127.0.0.1\nextendedKeyUsage={purpose}");
+        let key = ca.certify("member", "/CN=member", &extensions, 99);
+        ensemble = ensemble
+            .line(&format!("ssl.quorum.{key_store}.location={}", key.display()))
+            .line(&format!("ssl.quorum.{trust_store}.location={}", ca.path("ca.pem").display()));
+    }
+    ensemble.start_all(&[Ours, Java("3.10.0")]);
+    assert!(!ensemble.log(1).contains("Peers that check it refuse it"), "{}", ensemble.log(1));
+
+    // The authority of the servers does not count for a member that connects.
+    let other = Authority::new(&dir.path().join("other"));
+    let stranger = other.certify("stranger", "/CN=stranger", "IP:127.0.0.1", 9);
+    let servers = dir.path().join("serverAuth/ca.pem");
+    let both = [&servers, &other.path("ca.pem")].map(|file| std::fs::read(file).unwrap());
+    ensemble.stop(1);
+    std::fs::write(&servers, both.concat()).unwrap();
+    ensemble.start(1, Ours);
+    ensemble.wait_serving();
+    let election = SocketAddr::from(([127, 0, 0, 1], ensemble.ports(1)[2]));
+    wait_for_refusal(election, &stranger, &servers);
+    ensemble.wait_log(1, "CN=stranger");
+}
+
+#[test]
 fn a_running_ensemble_moves_to_tls() {
     let java = java_or_skip!();
     let dir = tempfile::tempdir().unwrap();

@@ -17,6 +17,7 @@ use harness::peers::first_or_all;
 use harness::proc::{Port, TEST_TIMEOUT, binary, run, wait_until};
 use harness::zk::{ZkConfig, four_letter};
 use proto::zk::ErrorCode;
+use proto_client::four_letter::{Limits, send};
 use proto_client::zk_client::{ClientConfig, CreateMode, OwnedAcl, ZkClient};
 use proto_security::tls::{Connector, HostRule, Password, Settings, StoreSettings};
 
@@ -287,6 +288,61 @@ fn certificates_are_identities_of_access_control_lists() {
             "{names:?}"
         );
     });
+}
+
+#[test]
+fn certificate_is_an_identity_for_protected_roots() {
+    let secure = Secure::new().with("kafka.protectedRoots=/").with("ssl.clientAuth=want");
+    let _server = secure.config.start_ours();
+    runtime().block_on(async {
+        for (who, expected) in [(None, Some(ErrorCode::NoAuth)), (Some("client"), None)] {
+            let client = secure.client(who);
+            connected(&client).await;
+            let open = [OwnedAcl::OPEN];
+            let created = client.create("/brokers", None, &open, CreateMode::Persistent).await;
+            assert_eq!(created.err().and_then(|error| error.code()), expected);
+        }
+    });
+}
+
+#[test]
+fn separate_trust_store_decides_which_clients_connect() {
+    let java = java_or_skip!();
+    for is_ours in [true, false] {
+        let mut secure = Secure::new();
+        let clients = Authority::new(&secure.dir.path().join("clients"));
+        let application = clients.certify("application", "/CN=application", "DNS:app", 9);
+        let trusted = clients.path("ca.pem");
+        secure = secure
+            .with("serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory")
+            .with(&format!("ssl.server.trustStore.location={}", trusted.display()));
+        let _server = if is_ours {
+            secure.config.start_ours()
+        } else {
+            secure.config.start_java(java, "3.10.0")
+        };
+
+        // The key store for clients replaces the other one, whose authority the server does not trust.
+        let mut properties = secure.properties("client");
+        properties
+            .push(format!("zookeeper.ssl.client.keyStore.location={}", application.display()));
+        let options = Vec::from_iter(properties.iter().map(|property| format!("-D{property}")));
+        let mut client = if is_ours {
+            let options = Vec::from_iter(options.iter().map(String::as_str));
+            java.command("zookeeper-3.10.0", &options, "org.apache.zookeeper.ZooKeeperMain")
+        } else {
+            Command::new(binary("zk-cli"))
+        };
+        client.env("CLIENT_JVMFLAGS", options.join(" "));
+        client.args(["-server", &secure.name(), "whoami"]);
+        let names = run(client, b"").success();
+        assert!(names.contains("CN=application"), "{names}");
+
+        let connector = Connector::new("test", secure.settings(Some("client"))).unwrap();
+        let port = secure.port.number();
+        let asked = send("localhost", port, Some(&connector), "srvr", Limits::ANY_WORD);
+        assert_eq!(runtime().block_on(asked).unwrap_or_default(), "");
+    }
 }
 
 #[test]

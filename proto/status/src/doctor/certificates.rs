@@ -14,8 +14,9 @@ use super::facts::{Certificate, CertificateFault};
 /// Stores, and the usages for which peers check the own certificate in them.
 pub type Stores = (Settings, &'static [Usage]);
 
-/// The stores of a `zoo.cfg` whose keys begin with `prefix`: `ssl.` or `ssl.quorum.`.
-pub(super) fn zookeeper_stores(file: &Properties, prefix: &str) -> Settings {
+/// The key store that a server shows for a usage, and the trust store for the same connections. The keys begin with `prefix`:
+/// `ssl.` or `ssl.quorum.`.
+pub(super) fn zookeeper_stores(file: &Properties, prefix: &str, usage: Usage) -> Settings {
     let store = |name: &str| {
         let value = |end: &str| {
             let value = file.trimmed_value(&format!("{prefix}{name}.{end}"));
@@ -30,7 +31,7 @@ pub(super) fn zookeeper_stores(file: &Properties, prefix: &str) -> Settings {
     let is_set_to =
         |key: &str, word| file.trimmed_value(key).is_some_and(|text| is_word(text, word));
     let weak_key = WeakAlgorithms::ZOOKEEPER_KEY;
-    Settings {
+    let mut settings = Settings {
         client_auth: if is_set_to(&format!("{prefix}clientAuth"), "none") {
             ClientAuth::None
         } else {
@@ -40,25 +41,42 @@ pub(super) fn zookeeper_stores(file: &Properties, prefix: &str) -> Settings {
         key_store: store("keyStore"),
         trust_store: store("trustStore"),
         ..Settings::default()
+    };
+
+    match usage {
+        Usage::Client => settings.key_store = store("client.keyStore").or(settings.key_store),
+        Usage::Server => settings.trust_store = store("server.trustStore").or(settings.trust_store),
     }
+    settings
 }
 
 /// Returns the stores of a `zoo.cfg`: for clients, and for the other servers.
-pub(super) fn all_zookeeper_stores(file: &Properties) -> [Stores; 2] {
-    ["ssl.", "ssl.quorum."].map(|prefix| zookeeper_usages(file, prefix))
+pub(super) fn all_zookeeper_stores(file: &Properties) -> Vec<Stores> {
+    ["ssl.", "ssl.quorum."].into_iter().flat_map(|prefix| zookeeper_usages(file, prefix)).collect()
 }
 
-fn zookeeper_usages(file: &Properties, prefix: &str) -> Stores {
-    let mut settings = zookeeper_stores(file, prefix);
+/// Pairs each key store with the trust store that the opposite side of a connection uses.
+fn zookeeper_usages(file: &Properties, prefix: &str) -> Vec<Stores> {
+    let mut as_server = zookeeper_stores(file, prefix, Usage::Server);
+    let mut as_client = zookeeper_stores(file, prefix, Usage::Client);
+    std::mem::swap(&mut as_server.trust_store, &mut as_client.trust_store);
+    let has_one_pair = as_server == as_client;
+    let has_client_keys = as_server.key_store != as_client.key_store;
+
     let lists = file.trimmed_value(&format!("{prefix}crl.location"));
-    settings.revocation.file = lists.map(Into::into);
-    let dials = file.trimmed_value("sslQuorum");
-    let usages = if prefix == "ssl.quorum." && dials.is_some_and(|text| is_word(text, "true")) {
-        settings.usages_among_peers()
-    } else {
-        &[Usage::Server]
-    };
-    (settings, usages)
+    as_server.revocation.file = lists.map(Into::into);
+    let dials = prefix == "ssl.quorum."
+        && file.trimmed_value("sslQuorum").is_some_and(|text| is_word(text, "true"));
+    let usages = if dials { as_server.usages_among_peers() } else { &[Usage::Server] };
+    if has_one_pair {
+        return vec![(as_server, usages)];
+    }
+
+    let mut all: Vec<Stores> = vec![(as_server, &[Usage::Server])];
+    if has_client_keys || usages.contains(&Usage::Client) {
+        all.push((as_client, &[Usage::Client]));
+    }
+    all
 }
 
 /// The faults of the own certificate with this subject. Its end has a finding of its own.

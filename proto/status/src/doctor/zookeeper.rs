@@ -15,7 +15,7 @@ use proto_client::zk_client::{ClientConfig, LoginProperties, OwnedAcl, ZkClient}
 use proto_runtime::join_bounded::join_bounded;
 use proto_runtime::process::clock::now_ms;
 use proto_runtime::process::java_options::kafka_options;
-use proto_security::tls::{Connector, Settings, is_certificate_error};
+use proto_security::tls::{Connector, Settings, Usage, is_certificate_error};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
@@ -235,7 +235,8 @@ pub(super) async fn inspect_ensemble(
     kafka: Option<&dyn KafkaSupport>,
 ) -> Ensemble {
     let connector = needs_tls(file).then(|| {
-        let settings = Settings { checks_names: false, ..zookeeper_stores(properties, "ssl.") };
+        let settings =
+            Settings { checks_names: false, ..zookeeper_stores(properties, "ssl.", Usage::Client) };
         Connector::new("connections to ZooKeeper", settings).map(Arc::new)
     });
     let connector = match connector.transpose() {

@@ -8,13 +8,13 @@ use proto_security::tls::{Acceptor, ClientAuth, Settings as TlsSettings};
 use super::error::ConfigError;
 use super::resolve::Settings;
 use super::settings::read_port;
-use super::tls::{KeyPlaces, PortTlsError, read_tls_settings};
+use super::tls::{KeyPlaces, PortTlsError, QUORUM_PREFIX, Side, read_tls_settings, with_stores_of};
 
 /// Time that a client may be silent during its handshake. A browser asks its user for a certificate meanwhile.
 const HANDSHAKE_SILENCE: Duration = Duration::from_secs(30);
 
 /// Beginnings of the keys of the two ports.
-const ADMIN_PREFIX: &str = "ssl.quorum.";
+const ADMIN_PREFIX: &str = QUORUM_PREFIX;
 const METRICS_PREFIX: &str = "metricsProvider.ssl.";
 
 /// TLS on the AdminServer, with the stores of `ssl.quorum.*`.
@@ -99,8 +99,11 @@ pub(super) fn read_admin_tls(set: &mut Settings, quorum: &TlsSettings) -> Option
     let client_auth = if needs_certificate { ClientAuth::Need } else { ClientAuth::None };
     Some(AdminTls {
         is_unified: !is_forced,
-        settings: TlsSettings { client_auth, ..quorum.clone() },
-        key_places: KeyPlaces::read(set, ADMIN_PREFIX),
+        settings: TlsSettings {
+            client_auth,
+            ..with_stores_of(set, ADMIN_PREFIX, Side::Https, quorum)
+        },
+        key_places: KeyPlaces::read(set, ADMIN_PREFIX, Side::Https),
         place: set.describe_key(key),
     })
 }
@@ -135,7 +138,7 @@ pub(super) fn read_metrics_ports(set: &mut Settings) -> Result<MetricsPorts, Con
         plain,
         secure,
         settings,
-        key_places: KeyPlaces::read(set, METRICS_PREFIX),
+        key_places: KeyPlaces::read(set, METRICS_PREFIX, Side::Https),
         place: set.describe_key(SECURE),
     })
 }

@@ -92,7 +92,7 @@ fn is_independent(key: &Key) -> bool {
         secureClientPort secureClientPortAddress client.portUnification fips-mode ssl.hostnameVerification \
         ssl.crl ssl.crl.location ssl.quorum.crl ssl.quorum.crl.location \
         ssl.allowReverseDnsLookup standaloneEnabled metricsProvider.ssl.want.client.auth security.auth_to_local \
-        voter.securityFile";
+        voter.securityFile com.sun.net.ssl.checkRevocation";
     let is_password =
         key.name.to_lowercase().contains(".password") || key.name.ends_with("superPassword");
     let is_among = together.split(' ').any(|name| name == key.name);

@@ -14,6 +14,9 @@ use super::error::ConfigError;
 use super::resolve::Settings;
 use super::settings::{ClientPort, read_port};
 
+const CLIENT_PREFIX: &str = "ssl.";
+pub(super) const QUORUM_PREFIX: &str = "ssl.quorum.";
+
 /// Reason for which a port has no TLS. `place` is the line to change.
 #[derive(Debug, thiserror::Error)]
 pub enum PortTlsError {
@@ -32,26 +35,74 @@ pub enum PortTlsError {
     NoTrustStore { place: String, prefix: &'static str },
 }
 
+/// The use of a pair of stores.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Side {
+    /// `server.trustStore.*` replaces `trustStore.*`.
+    Accepting,
+    /// `client.keyStore.*` replaces `keyStore.*`.
+    Dialling,
+    /// The ports with HTTPS know neither replacement, as in Java.
+    Https,
+}
+
+/// The keys of a side's stores, without `.location` and `.password`.
+struct StoreKeys {
+    key_store: String,
+    trust_store: String,
+}
+
+impl StoreKeys {
+    /// A replacement counts if it has a location. It never takes the password of the store that it replaces.
+    fn find(set: &Settings, prefix: &str, side: Side) -> Self {
+        let choose = |name: &str, of_side: Side, infix: &str| {
+            let own = format!("{prefix}{infix}.{name}");
+            let is_replaced = side == of_side && !set.text(&format!("{own}.location")).is_empty();
+            if is_replaced { own } else { format!("{prefix}{name}") }
+        };
+        Self {
+            key_store: choose("keyStore", Side::Dialling, "client"),
+            trust_store: choose("trustStore", Side::Accepting, "server"),
+        }
+    }
+}
+
+/// Returns the settings with the stores of a side.
+pub(super) fn with_stores_of(
+    set: &Settings,
+    prefix: &str,
+    side: Side,
+    settings: &TlsSettings,
+) -> TlsSettings {
+    let keys = StoreKeys::find(set, prefix, side);
+    TlsSettings {
+        key_store: read_store(set, &keys.key_store),
+        trust_store: read_store(set, &keys.trust_store),
+        ..settings.clone()
+    }
+}
+
 /// Lines and names of the keys that give a port's stores, passwords, lists and cipher suites.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyPlaces(Vec<(Setting, String)>);
 
 impl KeyPlaces {
-    pub(super) fn read(set: &Settings, prefix: &str) -> Self {
+    pub(super) fn read(set: &Settings, prefix: &str, side: Side) -> Self {
+        let StoreKeys { key_store, trust_store } = StoreKeys::find(set, prefix, side);
+
         // A file with the password outranks the password.
         let keys = [
-            (Setting::KeyStore, "keyStore.location"),
-            (Setting::KeyStorePassword, "keyStore.passwordPath"),
-            (Setting::KeyStorePassword, "keyStore.password"),
-            (Setting::TrustStore, "trustStore.location"),
-            (Setting::TrustStorePassword, "trustStore.passwordPath"),
-            (Setting::TrustStorePassword, "trustStore.password"),
-            (Setting::CipherSuites, "ciphersuites"),
+            (Setting::KeyStore, format!("{key_store}.location")),
+            (Setting::KeyStorePassword, format!("{key_store}.passwordPath")),
+            (Setting::KeyStorePassword, format!("{key_store}.password")),
+            (Setting::TrustStore, format!("{trust_store}.location")),
+            (Setting::TrustStorePassword, format!("{trust_store}.passwordPath")),
+            (Setting::TrustStorePassword, format!("{trust_store}.password")),
+            (Setting::CipherSuites, format!("{prefix}ciphersuites")),
+            (Setting::CrlFile, format!("{prefix}crl.location")),
         ];
 
-        let of_lists = has_lists(prefix).then_some((Setting::CrlFile, "crl.location"));
-        let places = keys.into_iter().chain(of_lists).filter_map(|(setting, name)| {
-            let key = format!("{prefix}{name}");
+        let places = keys.into_iter().filter_map(|(setting, key)| {
             let value = set.value(&key).filter(|value| !value.text.is_empty())?;
             Some((setting, format!("{}: {key}", value.place)))
         });
@@ -79,6 +130,8 @@ pub struct ClientTls {
     pub on_client_port: bool,
     pub settings: TlsSettings,
     pub key_places: KeyPlaces,
+    /// for the status page and `zkServer.sh status`, which are clients of such a port
+    pub dialling: TlsSettings,
     /// `ssl.clientHostnameVerification`: the certificate of a client must be for its host
     pub host_rule: Option<HostRule>,
     /// `ssl.handshakeDetectionTimeoutMillis`
@@ -110,8 +163,12 @@ pub struct QuorumTls {
     pub is_dialled: bool,
     /// `portUnification`: others may come with TLS or without
     pub is_unified: bool,
+    /// for the connections that this server accepts
     pub settings: TlsSettings,
     pub key_places: KeyPlaces,
+    /// for those that it opens
+    pub dialling: TlsSettings,
+    pub dialling_places: KeyPlaces,
     /// counts for servers that are dialled if the settings check names
     pub host_rule: HostRule,
     /// for servers that connect; `None` with `ssl.quorum.clientHostnameVerification=false`
@@ -183,8 +240,10 @@ fn read_revocation(set: &Settings, prefix: &str, has_tls: bool) -> Result<Revoca
     }
 
     let property = |name: &str| {
-        let (value, variable) = set.flags().get(name)?;
-        has_tls.then(|| (value.to_owned(), variable))
+        let of_flags =
+            set.flags().get(name).map(|(value, variable)| (value.to_owned(), variable.to_owned()));
+        let of_file = || set.value(name).map(|value| (value.text, value.place.to_string()));
+        if has_tls { of_flags.or_else(of_file) } else { None }
     };
     let revocation = revocation.with_java_options(property);
     revocation.map_err(|why| ConfigError::security(format!("{why}.")))
@@ -214,11 +273,14 @@ pub(super) fn read_quorum_tls(
     // A file that asks for the check of dialled servers gets it without the exception for `secure.sh`.
     let asks_for_check = set.value("ssl.quorum.hostnameVerification").is_some()
         || set.value("fips-mode").is_some() && !set.bool("fips-mode");
+    let shared = TlsSettings { checks_names, ..tls_settings(set, QUORUM_PREFIX)? };
     let tls = QuorumTls {
         is_dialled,
         is_unified: set.bool("portUnification"),
-        settings: TlsSettings { checks_names, ..tls_settings(set, "ssl.quorum.")? },
-        key_places: KeyPlaces::read(set, "ssl.quorum."),
+        settings: with_stores_of(set, QUORUM_PREFIX, Side::Accepting, &shared),
+        key_places: KeyPlaces::read(set, QUORUM_PREFIX, Side::Accepting),
+        dialling: with_stores_of(set, QUORUM_PREFIX, Side::Dialling, &shared),
+        dialling_places: KeyPlaces::read(set, QUORUM_PREFIX, Side::Dialling),
         host_rule: HostRule { knows_script: rule.knows_script && !asks_for_check, ..rule },
         incoming_rule: (checks_names && set.bool(incoming)).then_some(rule),
         silence_ms: silence_ms(set, "ssl.quorum.handshakeDetectionTimeoutMillis"),
@@ -231,7 +293,7 @@ pub(super) fn read_quorum_tls(
 
     for (store, key) in [
         (&tls.settings.key_store, "ssl.quorum.keyStore.location"),
-        (&tls.settings.trust_store, "ssl.quorum.trustStore.location"),
+        (&tls.dialling.trust_store, "ssl.quorum.trustStore.location"),
     ] {
         if store.is_none() {
             return Err(ConfigError::security(format!(
@@ -244,15 +306,16 @@ pub(super) fn read_quorum_tls(
 }
 
 pub(super) fn read_client_tls(set: &mut Settings) -> Result<ClientTls, ConfigError> {
-    let settings = tls_settings(set, "ssl.")?;
+    let shared = tls_settings(set, CLIENT_PREFIX)?;
     let super_user = set.text("X509AuthenticationProvider.superUser");
     let checks_hosts =
         set.bool("ssl.hostnameVerification") && set.bool("ssl.clientHostnameVerification");
     let tls = ClientTls {
         port: read_secure_port(set)?,
         on_client_port: set.bool("client.portUnification"),
-        settings,
-        key_places: KeyPlaces::read(set, "ssl."),
+        settings: with_stores_of(set, CLIENT_PREFIX, Side::Accepting, &shared),
+        key_places: KeyPlaces::read(set, CLIENT_PREFIX, Side::Accepting),
+        dialling: with_stores_of(set, CLIENT_PREFIX, Side::Dialling, &shared),
         host_rule: checks_hosts.then(|| HostRule::apache(set.bool("ssl.allowReverseDnsLookup"))),
         silence_ms: silence_ms(set, "ssl.handshakeDetectionTimeoutMillis"),
         handshakes: usize::try_from(set.int("netty.server.outstandingHandshake.limit"))
@@ -360,6 +423,7 @@ fn read_protocols(set: &mut Settings, key: &str) -> Result<(bool, bool), ConfigE
 
 #[cfg(test)]
 mod tests {
+    use super::{Password, StoreSettings};
     use crate::config::tests::with;
 
     #[test]
@@ -373,5 +437,34 @@ mod tests {
         assert_eq!(versions(&both("TLSv1.3")), [(false, true), (true, true)]);
         let listed = both("TLSv1.3") + "ssl.enabledProtocols=TLSv1.2,TLSv1.3";
         assert_eq!(versions(&listed), [(true, true); 2]);
+    }
+
+    #[test]
+    fn each_side_has_its_own_stores_and_passwords() {
+        let store = |path: &str, password| Some(StoreSettings::file(path, password));
+        let text = |password: &str| Password::Text(password.to_owned());
+        for prefix in ["ssl.", "ssl.quorum."] {
+            let lines = "keyStore.location=k keyStore.password=1 trustStore.location=t trustStore.password=2 \
+                client.keyStore.location=c client.keyStore.passwordPath=p server.trustStore.location=s";
+            let lines = Vec::from_iter(lines.split(' ').map(|line| format!("{prefix}{line}")));
+            let config = with(&lines.join("\n")).unwrap();
+            let (accepting, dialling) = if prefix == "ssl." {
+                (config.tls.settings, config.tls.dialling)
+            } else {
+                (config.quorum_tls.settings, config.quorum_tls.dialling)
+            };
+
+            assert_eq!(accepting.key_store, store("k", text("1")));
+            assert_eq!(accepting.trust_store, store("s", Password::None));
+            assert_eq!(dialling.key_store, store("c", Password::File("p".into())));
+            assert_eq!(dialling.trust_store, store("t", text("2")));
+        }
+    }
+
+    #[test]
+    fn javas_check_of_revocations_needs_lists() {
+        let lines = "ssl.keyStore.location=k\ncom.sun.net.ssl.checkRevocation=true\n";
+        assert!(with(lines).unwrap_err().contains("zoo.cfg, line 4"));
+        with(&format!("{lines}ssl.crl=true\n")).unwrap();
     }
 }

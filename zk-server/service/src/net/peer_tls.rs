@@ -7,7 +7,7 @@ use std::time::Duration;
 use proto_runtime::net::resolver;
 use proto_security::tls::{
     Acceptor, Audience, Connector, Duplex, HostError, HostRule, Refusal, Remote, Settings, Summary,
-    TlsError, is_tls,
+    TlsError, Usage, is_tls,
 };
 use tokio::net::TcpStream;
 
@@ -65,6 +65,8 @@ impl PeerTls {
             is_unified,
             settings,
             key_places,
+            dialling,
+            dialling_places,
             host_rule,
             incoming_rule,
             silence_ms,
@@ -75,13 +77,23 @@ impl PeerTls {
             return Ok(None);
         }
 
-        let failed = |error| key_places.start_error(error, place);
-        let silence = Duration::from_millis(*silence_ms);
+        // A certificate for one direction is not judged for the other one when it is renewed.
         let name = "TLS between servers";
-        let settings = Settings { audience: Audience::Peers, ..settings.clone() };
+        let mut dialling_name = name;
+        let mut accepting = Settings { audience: Audience::Peers, ..settings.clone() };
+        let mut dialling = Settings { audience: Audience::Peers, ..dialling.clone() };
+        if accepting.key_store != dialling.key_store {
+            dialling_name = "TLS to other servers";
+            accepting.audience = Audience::Clients;
+            dialling.audience = Audience::Servers;
+        }
+
+        let acceptor = Acceptor::new(name, accepting, Duration::from_millis(*silence_ms), None);
+        let acceptor = acceptor.map_err(|error| key_places.start_error(error, place))?;
+        let connector = Connector::for_zookeeper(dialling_name, dialling, *host_rule);
         Ok(Some(Self {
-            acceptor: Acceptor::new(name, settings.clone(), silence, None).map_err(failed)?,
-            connector: Connector::for_zookeeper(name, settings, *host_rule).map_err(failed)?,
+            acceptor,
+            connector: connector.map_err(|error| dialling_places.start_error(error, place))?,
             host_rule: *incoming_rule,
             dials_with_tls: *is_dialled,
             accepts_plain_text: *is_unified,
@@ -110,7 +122,7 @@ impl PeerTls {
     /// and the future waits for the name service.
     pub fn certificate_warnings(config: &Config) -> impl Future<Output = Vec<String>> + use<> {
         let tls = config.quorum_tls.clone();
-        let mut lines = tls.settings.own_warnings(tls.settings.usages_among_peers());
+        let mut lines = own_warnings(&tls);
         let certificate = tls.settings.own_certificate();
         let certificate = if tls.settings.checks_names { certificate } else { None };
         let own = config.server_id.and_then(|id| config.members.quorum.server(id));
@@ -142,15 +154,36 @@ impl PeerTls {
         self.connector.live().spawn_reloader();
     }
 
-    /// Whole days until this server's certificate expires.
+    /// Whole days until the first of this server's certificates expires.
     pub fn days_left(&self) -> Option<i64> {
-        self.acceptor.live().days_left()
+        let days = [self.acceptor.live().days_left(), self.connector.live().days_left()];
+        days.into_iter().flatten().min()
     }
 
     /// Certificates of this server.
     pub fn certificates(&self) -> Vec<Summary> {
-        self.acceptor.live().certificates()
+        let mut all = self.acceptor.live().certificates();
+        let mut of_dialling = self.connector.live().certificates();
+        of_dialling.retain(|certificate| !all.contains(certificate));
+        all.append(&mut of_dialling);
+        all
     }
+}
+
+/// Judges each certificate of this server with the trust store that the opposite side of a connection uses.
+fn own_warnings(tls: &QuorumTls) -> Vec<String> {
+    let mut lines = Vec::new();
+    for usage in tls.settings.usages_among_peers() {
+        let (own, opposite) = match usage {
+            Usage::Server => (&tls.settings, &tls.dialling),
+            Usage::Client => (&tls.dialling, &tls.settings),
+        };
+        let judged = Settings { trust_store: opposite.trust_store.clone(), ..own.clone() };
+        let mut found = judged.own_warnings(&[*usage]);
+        found.retain(|line| !lines.contains(line));
+        lines.append(&mut found);
+    }
+    lines
 }
 
 /// The address at which other servers find this server's host. `None` if that is not known here: Debian gives a machine's

@@ -178,7 +178,7 @@ impl Secure {
 }
 
 /// The answer of the server with this configuration to a four-letter word, through its port for TLS. It is asked with
-/// its own certificate, and no other one is trusted unless the server keeps a former one.
+/// its own certificate, or that of `ssl.client.keyStore.location`. Only its own one is trusted, unless it keeps a former one.
 pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String, SecureWordError> {
     let tls = &config.tls;
     let (Some(port), Some(own)) = (&tls.port, &tls.settings.key_store) else {
@@ -189,7 +189,7 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
     let mut trusted = Vec::from_iter(store.keys.into_iter().flat_map(|entry| entry.chain));
     // A kept certificate is no longer in the key store, so only its authority can vouch for it.
     if !KEPT_CERTIFICATES.read(&config.data_dir).is_empty()
-        && let Some(Ok(authorities)) = tls.settings.trust_store.as_ref().map(StoreSettings::read)
+        && let Some(Ok(authorities)) = tls.dialling.trust_store.as_ref().map(StoreSettings::read)
     {
         trusted.extend(authorities.trusted);
     }
@@ -210,7 +210,7 @@ pub async fn send_four_letter_word(config: &Config, word: &str) -> Result<String
                 key_password: Password::None,
             }),
             checks_names: false,
-            ..tls.settings.clone()
+            ..tls.dialling.clone()
         },
     )?;
 

@@ -13,6 +13,8 @@ use proto_security::tls::{
 pub(super) struct TlsProperties {
     pub(super) is_secure: bool,
     key_store: Store,
+    /// It replaces `key_store` if it has a location.
+    client_key_store: Store,
     trust_store: Store,
     is_any_name_right: bool,
     forbids_lookups: bool,
@@ -61,6 +63,11 @@ impl TlsProperties {
             "keyStore.location" => self.key_store.location = value.to_owned(),
             "keyStore.password" => self.key_store.password = value.to_owned(),
             "keyStore.passwordPath" => self.key_store.password_path = value.to_owned(),
+            "client.keyStore.location" => self.client_key_store.location = value.to_owned(),
+            "client.keyStore.password" => self.client_key_store.password = value.to_owned(),
+            "client.keyStore.passwordPath" => {
+                self.client_key_store.password_path = value.to_owned()
+            }
             "trustStore.location" => self.trust_store.location = value.to_owned(),
             "trustStore.password" => self.trust_store.password = value.to_owned(),
             "trustStore.passwordPath" => self.trust_store.password_path = value.to_owned(),
@@ -91,7 +98,7 @@ impl TlsProperties {
             self.protocols.is_empty() || self.protocols.iter().any(|name| name == protocol)
         };
         let mut settings = Settings {
-            key_store: self.key_store.settings(),
+            key_store: self.client_key_store.settings().or_else(|| self.key_store.settings()),
             trust_store: self.trust_store.settings(),
             checks_names: !self.is_any_name_right,
             tls12: speaks("TLSv1.2"),

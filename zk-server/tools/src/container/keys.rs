@@ -16,7 +16,8 @@ const KEYS: &str = "4lw.commands.whitelist admin.commandURL admin.enableServer a
 /// Further keys of that kind, behind `ssl.` and behind `ssl.quorum.`.
 const TLS_KEYS: &str = "ciphersuites clientAuth clientHostnameVerification context.supplier.class crl enabledProtocols
     handshakeDetectionTimeoutMillis hostnameVerification keyStore.location keyStore.password keyStore.type ocsp protocol
-    trustStore.location trustStore.password trustStore.type";
+    trustStore.location trustStore.password trustStore.type client.keyStore.location client.keyStore.password
+    client.keyStore.type server.trustStore.location server.trustStore.password server.trustStore.type";
 
 /// Variables whose names differ from their keys.
 const RENAMED: [(&str, &str); 10] = [

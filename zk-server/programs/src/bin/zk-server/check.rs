@@ -1,5 +1,6 @@
 //! `--check [--json] FILE`: reads everything as a start does, and prints what counts. Opens no port and writes nothing.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -102,7 +103,9 @@ impl Check {
         if let Some(servers) = PeerTls::new(config).map_err(|error| error.to_string())? {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
             let runtime = runtime.map_err(|error| format!("cannot look up names: {error}"))?;
-            self.warn_all(Security, config.quorum_tls.settings.store_notes());
+            let tls = &config.quorum_tls;
+            let notes = [tls.settings.store_notes(), tls.dialling.store_notes()].concat();
+            self.warn_all(Security, Vec::from_iter(BTreeSet::from_iter(notes)));
             self.warn_all(Security, runtime.block_on(PeerTls::certificate_warnings(config)));
             self.add_certificates(&servers.certificates());
         }

@@ -1,5 +1,6 @@
 //! Keys about operations: four-letter words, AdminServer, metrics, audit, the JVM.
 
+use super::tls::STORE_TYPE;
 use crate::config::key::Key;
 use crate::config::key::Kind::{Bool, Int, Long, Text};
 
@@ -7,7 +8,6 @@ const NO_JVM: &str = "there is no JVM here whose pauses could be watched";
 const JMX: &str = "there is no JMX here";
 const ADMIN_TLS: &str = "admin_server_serves_https";
 const METRICS_TLS: &str = "metrics_are_served_over_https";
-const STORE_TYPE: &str = "the content of the file shows its format";
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[Key] = &[

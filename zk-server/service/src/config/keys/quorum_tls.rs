@@ -2,11 +2,13 @@
 
 use proto_security::tls::Revocation;
 
+use super::tls::{ONE_LAYER, PASSWORDS, STORE_TYPE};
 use crate::config::key::Key;
 use crate::config::key::Kind::{Bool, Int, Text};
 
 const SERVED: &str = "servers_connect_with_tls";
 const HOSTS: &str = "observer_needs_a_certificate_for_its_host";
+const SIDES: &str = "members_with_a_certificate_for_each_direction_elect_a_leader";
 const OPTIONS: &str = "options_of_tls_between_servers_follow_their_keys";
 const REVOKED: &str = "revoked_certificates_of_servers_are_refused";
 
@@ -47,6 +49,21 @@ pub(super) const KEYS: &[Key] = &[
         "ask whether certificates are revoked").with_refusal(&["false"], Revocation::NO_OCSP),
     Key::prop("ssl.quorum.context.supplier.class", Text, "", "3.5.5", "a class that makes the TLS context")
         .with_refusal(&[""], "no classes of Java run here: name the stores with ssl.quorum.keyStore.location and ssl.quorum.trustStore.location"),
-    Key::prop("ssl.quorum.*", Text, "", "3.5.5", "further settings of Java's TLS between servers")
-        .with_note("formats of files are known by their content, and there is one implementation of TLS"),
+    Key::prop("ssl.quorum.keyStore.type", Text, "", "3.5.5", "its format").with_note(STORE_TYPE),
+    Key::prop("ssl.quorum.trustStore.type", Text, "", "3.5.5", "its format").with_note(STORE_TYPE),
+    Key::prop("ssl.quorum.client.keyStore.location", Text, "", "3.10",
+        "file with the private key and certificate for the connections that this server opens, in the place of ssl.quorum.keyStore.location").tested_by(SIDES),
+    Key::prop("ssl.quorum.client.keyStore.password", Text, "", "3.10", "its password").tested_by(PASSWORDS),
+    Key::prop("ssl.quorum.client.keyStore.passwordPath", Text, "", "3.10",
+        "file with its password, which applies first").tested_by(PASSWORDS),
+    Key::prop("ssl.quorum.client.keyStore.type", Text, "", "3.10", "its format").with_note(STORE_TYPE),
+    Key::prop("ssl.quorum.server.trustStore.location", Text, "", "3.10",
+        "file with the certificates by which servers that connect are trusted, in the place of ssl.quorum.trustStore.location").tested_by(SIDES),
+    Key::prop("ssl.quorum.server.trustStore.password", Text, "", "3.10", "its password").tested_by(PASSWORDS),
+    Key::prop("ssl.quorum.server.trustStore.passwordPath", Text, "", "3.10",
+        "file with its password, which applies first").tested_by(PASSWORDS),
+    Key::prop("ssl.quorum.server.trustStore.type", Text, "", "3.10", "its format").with_note(STORE_TYPE),
+    Key::prop("ssl.quorum.sslProvider", Text, "JDK", "3.9", "implementation of TLS").with_note(ONE_LAYER),
+    Key::prop("ssl.quorum.authProvider", Text, "", "3.5.5", "scheme that names peers by their certificates")
+        .with_note("Apache's server does not apply it to other servers either"),
 ];

@@ -5,9 +5,13 @@ use proto_security::tls::Revocation;
 use crate::config::key::Key;
 use crate::config::key::Kind::{Bool, Int, Text};
 
-const ONE_LAYER: &str = "this server has one implementation of TLS";
-const OF_CLIENTS: &str = "clients read it, a server does not";
+pub(super) const ONE_LAYER: &str =
+    "this server has one implementation of TLS, and the other keys decide whom it admits";
+pub(super) const STORE_TYPE: &str =
+    "the content of the file shows its format, and a port with an unreadable store does not open";
+const SIDES: &str = "separate_trust_store_decides_which_clients_connect";
 const SERVED: &str = "clients_connect_with_tls";
+pub(super) const PASSWORDS: &str = "each_side_has_its_own_stores_and_passwords";
 const STORES: &str = "stores_open_with_passwords_and_password_files";
 const REVOKED: &str = "revoked_certificates_of_clients_are_refused";
 
@@ -25,14 +29,14 @@ pub(super) const KEYS: &[Key] = &[
     Key::prop("ssl.keyStore.passwordPath", Text, "", "3.8",
         "file with its password, which applies first").tested_by(STORES),
     Key::prop("ssl.keyStore.type", Text, "", "3.5.5",
-        "its format").with_note("the content of the file shows its format"),
+        "its format").with_note(STORE_TYPE),
     Key::prop("ssl.trustStore.location", Text, "", "3.5.1",
         "file with the certificates by which clients are trusted").tested_by(SERVED),
     Key::prop("ssl.trustStore.password", Text, "", "3.5.1", "its password").tested_by(STORES),
     Key::prop("ssl.trustStore.passwordPath", Text, "", "3.8",
         "file with its password, which applies first").tested_by(STORES),
     Key::prop("ssl.trustStore.type", Text, "", "3.5.5",
-        "its format").with_note("the content of the file shows its format"),
+        "its format").with_note(STORE_TYPE),
     Key::prop("ssl.clientAuth", Text, "need", "3.5.5",
         "whether clients show a certificate: need, want or none").tested_by("client_certificates_are_needed_wanted_or_not_asked_for"),
     Key::prop("ssl.enabledProtocols", Text, "", "3.5.5",
@@ -68,10 +72,20 @@ pub(super) const KEYS: &[Key] = &[
     Key::prop("ssl.authProvider", Text, "x509", "3.5.1", "scheme that names clients by their certificates")
         .with_refusal(&["x509"], "no other scheme than x509 reads certificates here: take the line out"),
     Key::prop("ssl.sslProvider", Text, "JDK", "3.9", "implementation of TLS").with_note(ONE_LAYER),
-    Key::prop("ssl.client.*", Text, "", "3.10",
-        "certificates for this server's own connections").with_note(OF_CLIENTS),
-    Key::prop("ssl.server.*", Text, "", "3.10",
-        "certificates by which clients trust servers").with_note(OF_CLIENTS),
+    Key::prop("ssl.server.trustStore.location", Text, "", "3.10",
+        "file with the certificates by which clients are trusted, in the place of ssl.trustStore.location").tested_by(SIDES),
+    Key::prop("ssl.server.trustStore.password", Text, "", "3.10", "its password").tested_by(PASSWORDS),
+    Key::prop("ssl.server.trustStore.passwordPath", Text, "", "3.10",
+        "file with its password, which applies first").tested_by(PASSWORDS),
+    Key::prop("ssl.server.trustStore.type", Text, "", "3.10", "its format").with_note(STORE_TYPE),
+    Key::prop("ssl.client.keyStore.location", Text, "", "3.10",
+        "file with the private key and certificate with which zkServer.sh status, the doctor and the status page connect").tested_by(SIDES),
+    Key::prop("ssl.client.keyStore.password", Text, "", "3.10", "its password").tested_by(PASSWORDS),
+    Key::prop("ssl.client.keyStore.passwordPath", Text, "", "3.10",
+        "file with its password, which applies first").tested_by(PASSWORDS),
+    Key::prop("ssl.client.keyStore.type", Text, "", "3.10", "its format").with_note(STORE_TYPE),
+    Key::bare("com.sun.net.ssl.checkRevocation", Bool, "false", "3.10",
+        "true: each port with TLS needs lists of revoked certificates, or the start ends").tested_by("javas_check_of_revocations_needs_lists"),
     Key::prop("client.certReload", Bool, "false", "3.9",
         "read changed certificates again").with_note("changed key stores and trust stores are read again always"),
     Key::prop("fips-mode", Bool, "true", "3.8.2",

@@ -234,7 +234,7 @@ async fn query_secure_ports(admin: &AdminState, listed: &[QuorumServer], all: &m
     }
 
     // The connector reads and decrypts the stores.
-    let settings = Settings { checks_names: false, ..admin.config.tls.settings.clone() };
+    let settings = Settings { checks_names: false, ..admin.config.tls.dialling.clone() };
     let connector =
         tokio::task::spawn_blocking(|| Connector::new("the status page", settings).ok());
     let Ok(Some(connector)) = connector.await else {

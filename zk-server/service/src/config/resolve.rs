@@ -208,6 +208,10 @@ impl Settings {
         for property in set {
             let name = property.strip_prefix("zookeeper.").unwrap_or(&property);
             let Some(key) = keys::find(name) else {
+                let is_of_security = property != name && keys::is_about_security(name);
+                if let Some(value) = self.flag_value(&property).filter(|_| is_of_security) {
+                    self.warn(format!("{}: {UNKNOWN_OF_SECURITY}.", value.place));
+                }
                 continue;
             };
 
@@ -374,6 +378,9 @@ impl Settings {
                     "{place}: {name} is not a key of ZooKeeper and has no effect: did you mean {key}?"
                 ))),
                 None if secrets::may_be_slipped(&self.cfg, name) => self.warn(format!("{place}: this line has no key of ZooKeeper, and has no effect.")),
+                None if keys::is_about_security(bare) => {
+                    self.warn(format!("{place}: {name}: {UNKNOWN_OF_SECURITY}."));
+                }
                 None => self.notes.push(format!(
                     "{place}: {name} is not a key of ZooKeeper; it is kept as the property \
                      zookeeper.{name}."

@@ -420,6 +420,19 @@ fn unknown_keys_become_properties() {
 }
 
 #[test]
+fn unknown_key_on_security_gets_a_warning() {
+    let names = "ssl.future.limit ssl.client.future ssl.server.future ssl.quorum.future.limit metricsProvider.ssl.future \
+        sasl.future.limit kerberos.future quorum.auth.future enforce.auth.future X509AuthenticationProvider.future";
+    for name in names.split(' ') {
+        let option = format!("-Dzookeeper.{name}=x");
+        for config in [with(&format!("{name}=x\n")), config_of(BASE, &option, None)] {
+            let warnings = config.unwrap().warnings;
+            assert!(warnings.iter().any(|one| one.message.contains(name)), "{name}: {warnings:?}");
+        }
+    }
+}
+
+#[test]
 fn options_for_the_jvm_count_as_in_java() {
     let config = config_of(
         &format!("{BASE}snapCount=7\njute.maxbuffer=70\n"),

@@ -10,7 +10,7 @@ mod requests;
 mod security;
 mod tls;
 
-use super::key::Key;
+use super::key::{Key, Status};
 
 const TABLES: [&[Key]; 8] = [
     connections::KEYS,
@@ -23,13 +23,27 @@ const TABLES: [&[Key]; 8] = [
     ensemble::KEYS,
 ];
 
+/// Beginnings of the keys on TLS, logins and rights, in lower case.
+const SECURITY_PREFIXES: &str = "admin. authprovider client. digestauthenticationprovider enforce.auth \
+    ipauthenticationprovider kafka. kerberos. metricsprovider.ssl quorum.auth sasl secure security. ssl superuser \
+    x509authenticationprovider";
+
+/// Whether a name looks like that of a key on TLS, logins or rights.
+pub fn is_about_security(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    SECURITY_PREFIXES.split(' ').any(|prefix| name.starts_with(prefix))
+}
+
 /// Every key, in the order of the documentation.
 pub fn all() -> impl Iterator<Item = &'static Key> {
     TABLES.into_iter().flatten()
 }
 
 /// The row of a key as zoo.cfg spells it. Exact names win over families.
+///
+/// A family that has no effect covers no key on security, because it would hide those of a later release.
 pub fn find(name: &str) -> Option<&'static Key> {
     let exact = all().find(|key| key.name == name && !key.name.ends_with('*'));
-    exact.or_else(|| all().find(|key| key.matches(name)))
+    let hides = |key: &Key| matches!(key.status, Status::Noted(_)) && is_about_security(name);
+    exact.or_else(|| all().find(|key| key.matches(name) && !hides(key)))
 }

@@ -4,6 +4,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use proto::kafka::{ErrorCode, Refusal};
+
 use super::Principal;
 
 /// An enum with the numbers of requests, and the names of znodes.
@@ -207,6 +209,20 @@ pub struct AclEntry {
 impl AclEntry {
     pub const WILDCARD_HOST: &str = "*";
     pub const WILDCARD_PRINCIPAL: &str = "User:*";
+
+    /// Whether the host is a network, such as `10.0.0.0/8`. Kafka 4.4 recognizes one by its slash too.
+    pub fn is_for_network(&self) -> bool {
+        self.host.contains('/')
+    }
+
+    /// Refuses a new entry for a network, as Kafka 4.4 does before its upgrade is finalized. Such an entry matches no client.
+    pub fn check_new(&self) -> Result<(), Refusal> {
+        if !self.is_for_network() {
+            return Ok(());
+        }
+        let why = "The host of an ACL cannot be a network in this version: add an ACL for each IP address.";
+        Err(Refusal::new(ErrorCode::UNSUPPORTED_VERSION, why))
+    }
 
     pub(super) fn applies_to(&self, principal: &Principal, host: &str) -> bool {
         (self.principal == *principal || self.principal.as_str() == Self::WILDCARD_PRINCIPAL)

@@ -137,6 +137,18 @@ impl Acls {
         pattern.map_or(&[], |(_, _, entries)| entries)
     }
 
+    /// Returns each entry that denies a network, with its resource, in no order.
+    pub fn network_denials(&self) -> impl Iterator<Item = (Resource, &AclEntry)> {
+        self.by_type.iter().flat_map(|(&resource_type, named)| {
+            named.patterns().flat_map(move |(pattern_type, name, entries)| {
+                let denying = entries.iter().filter(|entry| entry.permission == Permission::Deny);
+                let of_networks = denying.filter(|entry| entry.is_for_network());
+                of_networks
+                    .map(move |entry| (Resource::new(resource_type, pattern_type, name), entry))
+            })
+        })
+    }
+
     /// The ACLs that a filter matches, in no order. Only a filter without a name reads all of its resource type.
     pub fn find(&self, filter: &AclFilter) -> Vec<(Resource, Vec<AclEntry>)> {
         let mut found = Vec::new();

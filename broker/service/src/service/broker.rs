@@ -225,7 +225,9 @@ impl Broker {
         let znodes = self.unreadable_znodes().into_iter().take(MAX_NAMED_ZNODES);
         let authorizer = self.access.voters_guard.is_active().then_some(Problem::MissingAuthorizer);
         let zookeeper = (!self.zk.is_connected()).then_some(Problem::NoZooKeeper);
-        znodes.map(Problem::UnreadableZnode).chain(authorizer).chain(zookeeper).collect()
+        let network = self.access.acls.as_ref().and_then(|control| control.network_problem());
+        let others = [authorizer, zookeeper, network].into_iter().flatten();
+        znodes.map(Problem::UnreadableZnode).chain(others).collect()
     }
 
     /// Returns the paths of the ACLs, settings and tokens that this broker cannot read.

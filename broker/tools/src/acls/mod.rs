@@ -145,7 +145,14 @@ impl Store {
                     format_resource(&resource),
                     format_entries(&entries)
                 );
-                self.add(&resource, &Vec::from_iter(entries)).await?;
+
+                // An ALLOW must not be stored without the DENY for a network that limits it.
+                let (of_networks, others): (Vec<_>, Vec<_>) =
+                    entries.into_iter().partition(AclEntry::is_for_network);
+                if !of_networks.is_empty() {
+                    self.add(&resource, &of_networks).await?;
+                }
+                self.add(&resource, &others).await?;
             }
             return Ok(());
         }
@@ -306,8 +313,19 @@ fn check<'a>(results: impl Iterator<Item = (ErrorCode, Option<&'a Str>)>) -> Res
     let mut failed = results.filter(|(code, _)| code.is_some());
     match failed.next() {
         None => Ok(()),
-        Some((code, why)) => Err(Failure(errors::exception_with_reason(code, why))),
+        Some((code, why)) => Err(to_failure(code, why)),
     }
+}
+
+/// Names Java's exception, also that for a network, which the table of all tools lacks.
+fn to_failure(code: ErrorCode, why: Option<&Str>) -> Failure {
+    let text = errors::exception_with_reason(code, why);
+    if code == ErrorCode::UNSUPPORTED_VERSION {
+        return Failure(format!(
+            "org.apache.kafka.common.errors.UnsupportedVersionException: {text}"
+        ));
+    }
+    Failure(text)
 }
 
 fn any_resource() -> Resource {

@@ -5,6 +5,8 @@ use broker_common::zk::acls::{self, AclError};
 use kafka_record_tools::errors::Failure;
 use proto_client::zk_client::ZkClient;
 
+use super::to_failure;
+
 /// All ACLs with their resources.
 pub(super) async fn read_all(client: &ZkClient) -> Result<Vec<(Resource, Vec<AclEntry>)>, Failure> {
     let all = acls::read_all(client).await?.into_iter();
@@ -20,6 +22,9 @@ pub(super) async fn add(
     resource: &Resource,
     added: &[AclEntry],
 ) -> Result<(), Failure> {
+    let checked = added.iter().try_for_each(AclEntry::check_new);
+    checked.map_err(|refusal| to_failure(refusal.code, refusal.message.as_ref()))?;
+
     acls::update_acls(client, resource, |entries| {
         entries.extend(added.iter().cloned());
     })

@@ -18,6 +18,8 @@ pub enum Problem {
     UnreadableZnode(String),
     /// The broker has no connection to ZooKeeper.
     NoZooKeeper,
+    /// `count` stored ACLs deny a network, and match no client. The other fields describe the first one.
+    DeniedNetwork { znode: String, host: String, count: usize },
 }
 
 impl Problem {
@@ -39,6 +41,16 @@ impl Problem {
                 format!("broker {broker} has no connection to ZooKeeper"),
                 "run zkDoctor.sh on a machine of its zookeeper.connect",
             ),
+            Self::DeniedNetwork { znode, host, count } => {
+                let others = match count {
+                    0 | 1 => String::new(),
+                    _ => format!(" ({count} ACLs deny a network)"),
+                };
+                Rule::DeniedNetwork.error(
+                    format!("the DENY for the network {host} in {znode} denies nothing, because an ACL matches only single addresses{others}"),
+                    "deny each address, or allow only the wanted ones. Then remove that ACL with the options --remove and --deny-host of kafka-acls.sh",
+                )
+            }
             Self::MissingAuthorizer => Rule::Authorizer.warning(
                 format!(
                     "all controllers name an authorizer and broker {broker} does not, so all clients may read and write its \

@@ -153,6 +153,8 @@ rules! {
     Rights: Some("rights"), None;
     /// A broker [cannot read the znode](acls.md#znodes-that-a-broker-cannot-read) of a user, a token, ACLs or settings.
     UnreadableZnode: Some("unreadable-znode"), None;
+    /// A stored ACL [denies a network](acls.md#add-and-remove-acls), and so denies nothing. Only our brokers report that.
+    DeniedNetwork: Some("acl-network"), None;
     /// All controllers name an authorizer, and [a broker does not](nodes.md#the-controllers-file).
     Authorizer: Some("authorizer"), None;
     /// The file `myid` is missing, or `zoo.cfg` has no line `server.N` for its number.

@@ -186,6 +186,7 @@ fn parse_creation(creation: &AclCreation) -> Result<(Resource, AclEntry), Refusa
     } else if resource.name.contains('/') {
         Err(invalid_request("Failed to create ACL: a name with / has no place in ZooKeeper."))
     } else {
+        entry.check_new()?;
         Ok((resource, entry))
     }
 }

@@ -17,6 +17,7 @@ use broker_common::zk::notifications::Applied;
 use bytes::Bytes;
 use proto_client::zk_client::{Error, ZkClient};
 use proto_runtime::sync::Mutex;
+use proto_status::findings::problems::Problem;
 use tracing::{error, info, warn};
 
 /// Locks that all resources share by their hashes. Far fewer changes are in progress at a time.
@@ -65,6 +66,18 @@ impl AccessControl {
 
     pub fn unreadable_paths(&self) -> Vec<String> {
         self.authorizer().unreadable.iter().map(acls_path).collect()
+    }
+
+    /// Returns the doctor's problem if a stored DENY names a network. All brokers name the same one.
+    pub(crate) fn network_problem(&self) -> Option<Problem> {
+        let authorizer = self.authorizer();
+        let denials: Vec<_> = authorizer.acls.network_denials().collect();
+        let (resource, entry) = denials.iter().min()?;
+        Some(Problem::DeniedNetwork {
+            znode: acls_path(resource),
+            host: entry.host.to_string(),
+            count: denials.len(),
+        })
     }
 
     /// Applies the changes that other brokers have acknowledged, and that the session's task has not reached yet.

@@ -66,5 +66,13 @@ pub(super) fn check_reported_problems(facts: &Facts) -> Vec<Finding> {
     let knows_zookeeper = !facts.servers().is_empty();
     let news =
         problems.filter(|(_, problem)| !knows_zookeeper || **problem != Problem::NoZooKeeper);
-    news.map(|(id, problem)| problem.to_finding(id)).collect()
+
+    // All brokers report the same finding about the cluster's ACLs.
+    let mut findings: Vec<Finding> = Vec::new();
+    for finding in news.map(|(id, problem)| problem.to_finding(id)) {
+        if findings.iter().all(|known| known.sentence != finding.sentence) {
+            findings.push(finding);
+        }
+    }
+    findings
 }

@@ -48,6 +48,14 @@ pub(super) const BROKEN: &[(&str, Break, &str)] = &[
         "broker 2 does not",
     ),
     (
+        "acl-network",
+        |f| {
+            let (znode, host) = ("/kafka-acl/Topic/t".into(), "10.0.0.0/8".into());
+            kafka(f).problems = [(2, vec![Problem::DeniedNetwork { znode, host, count: 1 }])].into()
+        },
+        "denies nothing",
+    ),
+    (
         "unreadable-znode",
         |f| {
             kafka(f).problems =

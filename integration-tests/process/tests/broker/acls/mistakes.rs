@@ -1,4 +1,4 @@
-//! Warnings about ACLs and super users that match no client.
+//! ACLs and super users that match no client.
 
 use std::process::Command;
 
@@ -29,7 +29,6 @@ fn acl_that_matches_no_client_gets_a_warning() {
         assert_eq!(deny(principal, host), "");
     }
     for (principal, host, expected) in [
-        ("User:a", "127.0.0.0/8", "\"127.0.0.0/8\" matches no client"),
         ("User:a", "localhost", "\"localhost\" matches no client"),
         ("User:a", "::1", "write it as 0:0:0:0:0:0:0:1"),
         ("user:a", "*", "each client is User:NAME"),
@@ -40,7 +39,53 @@ fn acl_that_matches_no_client_gets_a_warning() {
         assert!(warning.contains(expected), "{warning}");
         wait_until("the broker's warning", || broker.log().contains(expected));
     }
-    assert_eq!(broker.log().matches("An ACL of ").count(), 6, "once each");
+    assert_eq!(broker.log().matches("An ACL of ").count(), 5, "once each");
+}
+
+#[test]
+fn acl_for_a_network_is_refused_and_a_stored_one_is_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let connect = zookeeper.connect_string();
+    allow_this_machine(&connect);
+
+    let stored = r#"{"version":1,"acls":[{"principal":"User:a","permissionType":"Deny","operation":"Read","host":"10.0.0.0/8"}]}"#;
+    let mut zkcli = Command::new(binary("zk-cli"));
+    zkcli.args(["-server", &connect, "create", "/kafka-acl/Topic/old", stored]);
+    run(zkcli, b"").success();
+
+    let config = BrokerConfig::new(&dir.path().join("b"), 0, &connect, &[WITH_ACLS]);
+    let broker = config.start();
+    assert!(broker.log().contains("\"10.0.0.0/8\" matches no client"), "{}", broker.log());
+
+    let to_broker = format!("--bootstrap-server {}", config.bootstrap());
+    for to in [&to_broker, &format!("--authorizer-properties zookeeper.connect={connect}")] {
+        for acl in [
+            "--allow-principal User:a --deny-principal User:a --deny-host 10.0.0.0/8",
+            "--allow-principal User:a --allow-host 2001:db8::/32",
+        ] {
+            let refused = kafka_acls(&format!("{to} --add {acl} --topic new"));
+            assert_eq!(refused.status.code(), Some(1), "{refused:?}");
+            assert!(refused.stdout.contains("UnsupportedVersionException"), "{refused:?}");
+        }
+
+        kafka_acls(&format!("{to} --add --allow-principal User:b --topic old")).success();
+        let listed = kafka_acls(&format!("{to} --list")).success();
+        assert!(listed.contains("host=10.0.0.0/8") && !listed.contains("name=new"), "{listed}");
+    }
+
+    let diagnose = || {
+        let mut doctor = Command::new(binary("kafka-tools"));
+        doctor.args(["kafka-doctor", "--config"]).arg(dir.path().join("b/server.properties"));
+        run(doctor, b"")
+    };
+    let found = diagnose();
+    assert_eq!(found.status.code(), Some(2), "{found:?}");
+    assert!(found.stdout.contains("10.0.0.0/8 in /kafka-acl/Topic/old"), "{found:?}");
+
+    let acl = "--deny-principal User:a --deny-host 10.0.0.0/8 --operation Read --topic old";
+    kafka_acls(&format!("{to_broker} --remove --force {acl}")).success();
+    assert!(!diagnose().stdout.contains("10.0.0.0/8"));
 }
 
 #[test]

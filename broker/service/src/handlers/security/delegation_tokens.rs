@@ -196,16 +196,17 @@ pub(in crate::handlers) fn describe(
     let owners: Option<Vec<Principal>> = request.owners.map(|owners| {
         owners.iter().map(|one| Principal::new(&one.principal_type, &one.principal_name)).collect()
     });
+
+    // The answer has each token's password. So only an authorizer's grant shows that of another user, also in a dry run.
+    let is_granted = |operation, resource_type, name: &str| {
+        call.broker.access.acls.is_some() && call.is_allowed(operation, resource_type, name)
+    };
     let is_shown = |token: &DelegationToken| {
         let is_wanted = |owners: &Vec<Principal>| owners.iter().any(|one| token.involves(one));
         owners.as_ref().is_none_or(is_wanted)
             && (token.involves(&call.peer.principal)
-                || call.may_list(Operation::Describe, ResourceType::DelegationToken, &token.id)
-                || call.may_list(
-                    Operation::DescribeTokens,
-                    ResourceType::User,
-                    token.owner.as_str(),
-                ))
+                || is_granted(Operation::Describe, ResourceType::DelegationToken, &token.id)
+                || is_granted(Operation::DescribeTokens, ResourceType::User, token.owner.as_str()))
     };
 
     let mut response = DescribeDelegationTokenResponse::default();

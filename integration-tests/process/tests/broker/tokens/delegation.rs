@@ -246,3 +246,36 @@ fn each_change_outlasts_the_brokers_session() {
     }
     assert_eq!(describe(bob(), None), []);
 }
+
+#[test]
+fn user_sees_only_its_own_tokens_unless_an_acl_grants_more() {
+    let dry_run =
+        "authorizer.class.name=kafka.security.authorizer.AclAuthorizer\nauthorizer.dry.run=true";
+    for authorizer in ["", dry_run] {
+        let dir = tempfile::tempdir().unwrap();
+        let zookeeper = ZkConfig::new(&dir.path().join("zk")).start_ours();
+        let ports = [Port::reserve(), Port::reserve()];
+        let [plain, sasl] = ports.each_ref().map(Port::addr);
+        let users = "user_alice=alice user_bob=bob user_carol=carol user_eve=eve";
+        let lines = [
+            &format!("listeners=PLAINTEXT://{plain},SASL_PLAINTEXT://{sasl}"),
+            &format!("listener.name.sasl_plaintext.plain.sasl.jaas.config={PLAIN} {users};"),
+            "sasl.enabled.mechanisms=PLAIN",
+            "delegation.token.secret.key=secret",
+            authorizer,
+        ];
+        let config =
+            BrokerConfig::new(&dir.path().join("b"), 0, &zookeeper.connect_string(), &lines);
+        let _broker = config.spawn();
+        wait_until("the broker", || RawKafka::connect(plain).is_ok());
+        RawKafka::connect(plain).unwrap().await_leaders("t");
+
+        let token = create(user(sasl, "alice"), Some("bob"), ("User", "carol"));
+        assert_eq!(token.error_code, ErrorCode::NONE);
+        for (name, count) in [("alice", 1), ("bob", 1), ("carol", 1), ("eve", 0)] {
+            for owners in [None, Some(&["bob"][..])] {
+                assert_eq!(describe(user(sasl, name), owners).len(), count, "{name} {authorizer}");
+            }
+        }
+    }
+}

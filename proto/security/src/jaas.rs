@@ -3,7 +3,7 @@
 
 use proto::java::jaas::{JaasError, JaasFile};
 use proto::java::text::decode;
-use proto_runtime::process::console::env_var;
+use proto_runtime::process::java_options::built_in_property;
 
 /// The Java property that names the file.
 pub const FILE_PROPERTY: &str = "java.security.auth.login.config";
@@ -27,12 +27,11 @@ pub fn read(
     Ok(parse(path, &decode(&bytes), property)?)
 }
 
-/// Parses the text of a file. `${NAME}` is a Java property, and a Java machine sets `user.home` by itself.
+/// Parses the text of a file. `${NAME}` is a Java property, from an option or else one that a Java machine sets by itself.
 pub fn parse(
     path: &str,
     text: &str,
     property: impl Fn(&str) -> Option<String>,
 ) -> Result<JaasFile, JaasError> {
-    let home = |name: &str| if name == "user.home" { env_var("HOME") } else { None };
-    JaasFile::parse(path, text, |name| property(name).or_else(|| home(name)))
+    JaasFile::parse(path, text, |name| property(name).or_else(|| built_in_property(name)))
 }

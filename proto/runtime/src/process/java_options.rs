@@ -3,6 +3,9 @@
 
 use std::io::{self, Read};
 
+use nix::sys::utsname::uname;
+use nix::unistd::{Uid, User};
+
 use crate::process::console::env_var;
 
 /// Variables that a Java machine reads before its command line.
@@ -108,6 +111,28 @@ pub fn property(options: &str, name: &str) -> Option<String> {
 pub fn kafka_property(name: &str) -> Option<(String, &'static str)> {
     let mut variables = kafka_variables().into_iter().rev();
     variables.find_map(|one| Some((property(&variable(one)?, name)?, one)))
+}
+
+/// The value of a property that each Java machine sets by itself. Those that describe Java, such as `java.home`, have none.
+#[allow(clippy::disallowed_methods, reason = "asks the system about this process")]
+pub fn built_in_property(name: &str) -> Option<String> {
+    let user = || User::from_uid(Uid::current()).ok().flatten();
+    Some(match name {
+        "user.name" => user()?.name,
+        "user.home" => match user() {
+            Some(user) => user.dir.display().to_string(),
+            None => env_var("HOME")?,
+        },
+        "user.dir" => std::env::current_dir().ok()?.display().to_string(),
+        "java.io.tmpdir" => "/tmp".to_owned(),
+        "file.separator" => "/".to_owned(),
+        "path.separator" => ":".to_owned(),
+        "line.separator" => "\n".to_owned(),
+        "os.name" => uname().ok()?.sysname().display().to_string(),
+        "os.version" => uname().ok()?.release().display().to_string(),
+        "os.arch" => std::env::consts::ARCH.replace("x86_64", "amd64"),
+        _ => return None,
+    })
 }
 
 /// Beginnings of the options of a Java machine.

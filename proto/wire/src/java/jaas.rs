@@ -2,7 +2,7 @@
 //! Mirrors the JDK's `ConfigFile` and Kafka's `JaasConfig`, which share the JDK's `StreamTokenizer`.
 //!
 //! Options are passwords, and a missing quote makes a name of a part of one. So no error and no `Debug` output has text
-//! of the configuration in it.
+//! of the configuration in it, except the name of a property that `may_name_property` admits.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -28,7 +28,7 @@ pub struct JaasError {
     pub cause: JaasCause,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum JaasCause {
     #[error("a section must begin with its name and {{, as in: Server {{")]
     Section,
@@ -54,8 +54,12 @@ pub enum JaasCause {
         "this section has the name of an earlier one: give all its login modules to one of them"
     )]
     RepeatedSection,
-    #[error("a value has ${{...}} with a property that is not set")]
+    #[error(
+        "a value has ${{...}} with a property that is not set. Its name is not shown, because it may be a part of a password"
+    )]
     UnknownProperty,
+    #[error("the property ${{{0}}} is not set: add -D{0}=VALUE to the Java options")]
+    NamedUnknownProperty(String),
     #[error("a value is empty because the property in its ${{...}} is")]
     EmptyProperty,
     #[error("the login module is missing")]
@@ -277,12 +281,12 @@ impl<'a> Parser<'a> {
             }
             _ => None,
         };
-        self.suspect = self.suspect.or(cause.map(|cause| (self.line, cause)));
+        self.suspect = self.suspect.take().or(cause.map(|cause| (self.line, cause)));
         std::mem::replace(&mut self.token, token)
     }
 
     fn error(&self, cause: JaasCause) -> JaasError {
-        let (line, cause) = self.suspect.unwrap_or((self.line, cause));
+        let (line, cause) = self.suspect.clone().unwrap_or((self.line, cause));
         self.error_at(line, cause)
     }
 
@@ -323,8 +327,14 @@ impl<'a> Parser<'a> {
             let line = self.line;
             let mut value = self.expect_text(JaasCause::Value)?;
             if self.tokens.dialect == Dialect::File && !value.is_empty() {
-                value = expand(&value, property)
-                    .ok_or_else(|| self.error_at(line, JaasCause::UnknownProperty))?;
+                value = expand(&value, property).map_err(|unknown| {
+                    let cause = if may_name_property(unknown, &name, &value) {
+                        JaasCause::NamedUnknownProperty(unknown.to_owned())
+                    } else {
+                        JaasCause::UnknownProperty
+                    };
+                    self.error_at(line, cause)
+                })?;
                 if value.is_empty() {
                     return Err(self.error_at(line, JaasCause::EmptyProperty));
                 }
@@ -461,9 +471,12 @@ fn is_of_word(c: char, dialect: Dialect) -> bool {
         || c == '*' && dialect == Dialect::File
 }
 
-/// `PropertyExpander.expand`: `${NAME}` becomes the property's value, `${/}` a slash, and `${{...}}` stays. `None` when
-/// a property is not set.
-fn expand(value: &str, property: &dyn Fn(&str) -> Option<String>) -> Option<String> {
+/// `PropertyExpander.expand`: `${NAME}` becomes the property's value, `${/}` a slash, and `${{...}}` stays. The error
+/// is the name of a property that is not set.
+fn expand<'a>(
+    value: &'a str,
+    property: &dyn Fn(&str) -> Option<String>,
+) -> Result<String, &'a str> {
     let mut out = String::with_capacity(value.len());
     let mut rest = value;
     while let Some(at) = rest.find("${") {
@@ -482,13 +495,30 @@ fn expand(value: &str, property: &dyn Fn(&str) -> Option<String>) -> Option<Stri
 
         match &rest[2..end] {
             "/" => out.push('/'),
-            name => out.push_str(&property(name)?),
+            name => out.push_str(&property(name).ok_or(name)?),
         }
         rest = &rest[end + 1..];
     }
 
     out.push_str(rest);
-    Some(out)
+    Ok(out)
+}
+
+/// Whether a message may quote the `property` in the value of an option. A password may have `${` and `}` by chance.
+fn may_name_property(property: &str, option: &str, value: &str) -> bool {
+    const PUBLIC_OPTIONS: [&str; 7] =
+        ["clientId", "keyTab", "principal", "scope", "serviceName", "ticketCache", "username"];
+
+    let is_word = |word: &str| {
+        word.starts_with(|c: char| c.is_ascii_alphabetic())
+            && word.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c))
+    };
+    if !property.split('.').all(is_word) {
+        return false;
+    }
+
+    let is_like_variable = property.contains('_') && value == format!("${{{property}}}");
+    property.contains('.') || is_like_variable || PUBLIC_OPTIONS.contains(&option)
 }
 
 #[cfg(test)]
@@ -546,11 +576,30 @@ mod tests {
             ("S { M required\n\n a=\"${SECRET}\"; };", 3, JaasCause::UnknownProperty),
         ] {
             let error = parse(text).unwrap_err();
-            assert_eq!((error.line, error.cause), (line, cause), "{text}");
             assert!(!format!("{error} {error:?}").contains("SECRET"));
+            assert_eq!((error.line, error.cause), (line, cause), "{text}");
         }
         let module = parse("S { M required a=\"SECRET\"; };").unwrap();
         assert!(!format!("{module:?}").contains("SECRET"));
+    }
+
+    #[test]
+    fn unknown_property_is_named_unless_it_may_be_a_password() {
+        let message = |option: &str| {
+            parse(&format!("S {{ M required {option}; }};")).unwrap_err().to_string()
+        };
+        for (option, name) in [
+            (r#"keyTab="${base}/SECRET""#, "base"),
+            (r#"password="SECRET${app.pin}SECRET""#, "app.pin"),
+            (r#"user_a="${APP_PIN}""#, "APP_PIN"),
+        ] {
+            let message = message(option);
+            assert!(message.contains(&format!("${{{name}}} is not set")), "{message}");
+            assert!(!message.contains("SECRET"), "{message}");
+        }
+        for option in [r#"password="a${SECRET_1}""#, r#"user_a="${SECRET.!}""#] {
+            assert!(!message(option).contains("SECRET"), "{option}");
+        }
     }
 
     #[test]

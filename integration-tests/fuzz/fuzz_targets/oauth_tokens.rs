@@ -21,6 +21,7 @@ fuzz_target!(|data: &[u8]| {
     let _ = keys.map(|keys| keys.verify(&token));
     let rules = ClaimRules {
         audiences: vec!["kafka".to_owned()],
+        allows_unverified_audience: false,
         issuer: None,
         clock_skew_ms: 30_000,
         principal_claim: "sub".to_owned(),

@@ -28,8 +28,9 @@ const PARTS: [&str; 18] = [
     "truststore.certificates",
 ];
 
-/// Endings of keys that say where a secret is, or how it is encrypted.
-const HARMLESS_ENDINGS: [&str; 5] = ["path", ".location", ".algorithm", ".iterations", ".length"];
+/// Endings of keys that say where a secret is, whose it is, or how it is encrypted.
+const HARMLESS_ENDINGS: [&str; 6] =
+    ["path", ".location", ".client.id", ".algorithm", ".iterations", ".length"];
 
 /// Prefix of the options of a JAAS entry that have a user's password.
 const JAAS_USER: &str = "user_";

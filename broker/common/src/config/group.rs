@@ -400,7 +400,7 @@ impl KafkaConfig {
 
         for key in keys::broker_keys().filter(|key| key.age == VersionSpan::Kafka4) {
             if let Some(Err(problem)) = settings.text(key.name).map(|(text, _)| key.parse(text)) {
-                let default = key.default.unwrap_or_default();
+                let default = key.default.unwrap_or("not set");
                 warn(key.name, format!("{problem}; the default applies, which is {default}"));
             }
         }

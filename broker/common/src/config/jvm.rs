@@ -20,7 +20,7 @@ const INSTEAD: &[(&str, &str)] = &[
 ];
 
 /// Beginnings of the options that count here as well.
-const APPLIED: [&str; 18] = [
+const APPLIED: [&str; 21] = [
     "-Dcom.sun.net.ssl.checkRevocation=",
     "-Dcom.sun.security.enableCRLDP=",
     "-Dhttp.nonProxyHosts=",
@@ -32,6 +32,9 @@ const APPLIED: [&str; 18] = [
     "-DproxyPort=",
     "-Djava.net.preferIPv4Stack=",
     "-Doauth.",
+    "-Dorg.apache.kafka.allowed.login.modules=",
+    "-Dorg.apache.kafka.disallowed.login.modules=",
+    "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=",
     "-Dzookeeper.client.secure=",
     "-Dzookeeper.ssl.",
     "-Djava.security.auth.login.config=",

@@ -24,6 +24,7 @@ pub mod keys;
 mod listeners;
 mod locations;
 pub mod node;
+mod prefixes;
 pub mod providers;
 pub mod quorum_security;
 mod restrictions;

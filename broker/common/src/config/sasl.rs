@@ -13,12 +13,13 @@ use proto_client::kafka_client::{Login, LoginError, Security};
 use proto_runtime::process::java_options::kafka_property;
 use proto_security::kafka::jaas;
 use proto_security::kerberos::{Account, Rules};
-use proto_security::oauth::{Handler, InvalidKey, Validator};
+use proto_security::oauth::{Handler, InvalidKey, Validator, ValidatorClass};
 
 use super::broker::KafkaConfig;
 use super::listeners::EndPoint;
 use super::security_error::{SaslProblem, SecurityError};
 use super::settings::{ConfigError, Settings, Source};
+use super::tls::{CANNOT_LOAD, effective_key_name};
 use crate::security::TokenRules;
 
 pub(super) const MECHANISMS: &str = "sasl.enabled.mechanisms";
@@ -28,7 +29,8 @@ const MAX_SESSION: &str = "connections.max.reauth.ms";
 const SERVER_HANDLER: &str = "sasl.server.callback.handler.class";
 const LOGIN_HANDLER: &str = "sasl.login.callback.handler.class";
 const KERBEROS_RULES: &str = "sasl.kerberos.principal.to.local.rules";
-pub(super) const DISALLOWED_MODULES: &str = "org.apache.kafka.disallowed.login.modules";
+const ALLOWED_MODULES: &str = "org.apache.kafka.allowed.login.modules";
+const DISALLOWED_MODULES: &str = "org.apache.kafka.disallowed.login.modules";
 /// The only login module whose options are users of a server.
 const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
@@ -175,6 +177,11 @@ pub(super) fn check(
         }
     }
 
+    if served.contains(&Mechanism::OauthBearer) {
+        check_validator_class(settings, name)?;
+        check_capitals_of_oauth(settings, name)?;
+    }
+
     if is_for_brokers {
         let mechanism = inter_broker_mechanism(settings);
         if !mechanism.is_some_and(|mechanism| served.contains(&mechanism)) {
@@ -186,6 +193,64 @@ pub(super) fn check(
         }
     }
     Ok(())
+}
+
+/// Refuses a class with which Apache's broker would accept other tokens than this one.
+fn check_validator_class(settings: &Settings, listener: &str) -> Result<(), ConfigError> {
+    let mechanism = Mechanism::OauthBearer;
+    let handler = lookup(settings, listener, mechanism, SERVER_HANDLER);
+    let handler = handler.and_then(|(_, class)| Handler::from_class(class, "Validator"));
+
+    // Apache's broker skips the form with the mechanism, so that form does not outrank the others here.
+    for key in [
+        key_of_mechanism(listener, mechanism, ValidatorClass::KEY),
+        effective_key_name(settings, listener, ValidatorClass::KEY),
+    ] {
+        let class = settings.protection_text(&key).map_or("", trim);
+        let problem = match ValidatorClass::from_class(class) {
+            None if !class.is_empty() => CANNOT_LOAD,
+            Some(ValidatorClass::Client) if handler == Some(Handler::Provider) => {
+                "this class verifies no signature, so any client could log in as any user: remove the line"
+            }
+            _ => continue,
+        };
+        return Err(settings.invalid_value_error(&key, problem));
+    }
+    Ok(())
+}
+
+/// Refuses a key of OAuth that only its capitals keep from a listener which then accepts unsigned tokens.
+fn check_capitals_of_oauth(settings: &Settings, listener: &str) -> Result<(), ConfigError> {
+    let handler = lookup(settings, listener, Mechanism::OauthBearer, SERVER_HANDLER);
+    if handler.is_some_and(|(_, class)| !class.is_empty()) {
+        return Ok(());
+    }
+
+    let prefix = key_of_listener(listener, "");
+    let is_miswritten = |name: &&str| {
+        let small = name.to_lowercase();
+        small != *name && small.starts_with(&prefix) && small.ends_with(".jwks.endpoint.url")
+    };
+    let Some(name) = settings.names().into_iter().find(is_miswritten) else {
+        return Ok(());
+    };
+    let problem = "a key with capitals has no effect, so the listener would accept unsigned tokens: write each of its \
+                   keys in small letters";
+    Err(settings.invalid_value_error(name, problem))
+}
+
+/// Finds a login module that the Java options forbid. A list of allowed modules outranks a list of forbidden ones.
+fn find_forbidden_module(modules: &[LoginModule]) -> Option<SaslProblem> {
+    let mut properties = [ALLOWED_MODULES, DISALLOWED_MODULES].into_iter();
+    let (property, (list, variable)) =
+        properties.find_map(|property| Some((property, kafka_property(property)?)))?;
+
+    let is_forbidden = |module: &&LoginModule| {
+        let is_listed = list.split(',').any(|class| class == module.class);
+        is_listed == (property == DISALLOWED_MODULES)
+    };
+    let class = modules.iter().find(is_forbidden)?.class.clone();
+    Some(SaslProblem::ForbiddenModule { property, variable, class })
 }
 
 fn inter_broker_mechanism(settings: &Settings) -> Option<Mechanism> {
@@ -297,19 +362,13 @@ impl KafkaConfig {
             ["org.apache.kafka.", "org.apache.zookeeper.", "com.sun.", "com.ibm."];
         let is_known = |class: &str| PACKAGES.iter().any(|package| class.starts_with(package));
         let modules = self.login_modules(listener, mechanism)?;
-        if let Some((list, variable)) = kafka_property(DISALLOWED_MODULES) {
-            let is_listed =
-                |module: &&LoginModule| list.split(',').any(|class| class == module.class);
-            if let Some(module) = modules.iter().find(is_listed) {
-                let class = module.class.clone();
-                let problem = SaslProblem::ForbiddenModule { variable, class };
-                return Err(self.sasl_error(listener, mechanism, JAAS, problem));
-            }
+        if modules.iter().all(|module| is_known(&module.class)) {
+            let Some(problem) = find_forbidden_module(&modules) else {
+                return Ok(());
+            };
+            return Err(self.sasl_error(listener, mechanism, JAAS, problem));
         }
 
-        if modules.iter().all(|module| is_known(&module.class)) {
-            return Ok(());
-        }
         let mut garbled = modules.iter().filter(|module| !module.class.is_ascii());
         let pasted = garbled.find_map(LoginModule::pasted_text_warning);
         let problem = pasted.map_or(SaslProblem::ForeignModule(mechanism), SaslProblem::PastedText);

@@ -9,7 +9,7 @@ use proto_security::oauth::Problem;
 use proto_security::tls::{Setting, TlsError};
 use proto_status::check::Scope;
 
-use super::sasl::{BETWEEN_BROKERS, DISALLOWED_MODULES, MECHANISMS};
+use super::sasl::{BETWEEN_BROKERS, MECHANISMS};
 use super::settings::{ConfigError, Settings};
 
 /// Fault in the protection of a listener, or of connections to other brokers. No text has the value of a secret key.
@@ -59,8 +59,8 @@ impl SecurityError {
 /// Fault of a key of SASL. No text has its value: a URL may have a secret.
 #[derive(Debug, thiserror::Error)]
 pub enum SaslProblem {
-    #[error("-D{DISALLOWED_MODULES} of {variable} forbids {class}")]
-    ForbiddenModule { variable: &'static str, class: String },
+    #[error("-D{property} of {variable} forbids {class}")]
+    ForbiddenModule { property: &'static str, variable: &'static str, class: String },
     /// The text has no class: a word that has slipped there may be a password.
     #[error(
         "a login module of this listener is a Java class that cannot be loaded, and it may decide who logs in: write {}",

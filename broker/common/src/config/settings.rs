@@ -14,6 +14,7 @@ use super::authorizer;
 use super::def::{Key, Kind, Status, Usage, Value};
 use super::keys;
 use super::node::InitialVoters;
+use super::prefixes::prefix_warning;
 use super::providers::{self, Providers};
 use super::roles;
 use super::stored::LISTENER_KEYS;
@@ -379,6 +380,7 @@ impl Settings {
             found = self.lint_warnings(name);
             found.extend(providers::unresolved_variable_warning(text));
         }
+        found.extend(prefix_warning(self, name, key));
         if roles::may_be_mistake(key, text) {
             let note = roles::no_effect_reason(self, key);
             found.extend(note.map(|note| format!("{name} has no effect: it {note}")));

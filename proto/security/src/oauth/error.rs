@@ -30,8 +30,31 @@ pub enum Problem {
     UnknownClass { class: String, side: &'static str },
     #[error("{} counts only with {}", token_source::URL, Handler::provider_class("Login"))]
     UrlWithoutHandler,
-    #[error("it needs clientId=\"ID\" and clientSecret=\"SECRET\"")]
+    /// The text is the key or the option that asks for signed tokens.
+    #[error(
+        "{0} is set, but without this key the listener would accept unsigned tokens from any client: write {signed}, or \
+         {unsigned} if you want that",
+        signed = Handler::provider_class("Validator"),
+        unsigned = Handler::unsecured_class("Validator")
+    )]
+    ChecksWithoutHandler(&'static str),
+    #[error("it is missing, and {0}=false demands it")]
+    Unverified(&'static str),
+    #[error(
+        "it needs clientId=\"ID\" and clientSecret=\"SECRET\", unless you set {} and {}",
+        token_source::CLIENT_ID,
+        token_source::CLIENT_SECRET
+    )]
     NoClientCredentials,
+    #[error("it is empty")]
+    Empty,
+    #[error(
+        "only Kafka's DefaultJwtRetriever, its ClientCredentialsJwtRetriever for a server, and its FileJwtRetriever for a \
+         file are built in"
+    )]
+    Retriever,
+    #[error("a login with an assertion is not served: use a client secret, or a file with a token")]
+    Assertion,
     #[error("each {prefix}NAME needs letters as NAME, not auth, and a value of ASCII")]
     Extension { prefix: &'static str },
     #[error(transparent)]

@@ -24,12 +24,12 @@ mod validator;
 
 use std::time::Duration;
 
-use proto::java::text::trim;
+use proto::java::text::{is_word, trim};
 
 pub use error::{InvalidKey, KeysError, Problem};
 pub use key_set::KeySet;
 pub use token_source::{TokenLogin, TokenSource};
-pub use validator::{Rejection, Validator};
+pub use validator::{Rejection, Validator, ValidatorClass};
 
 /// Package of Kafka's callback handlers.
 const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer.";
@@ -59,6 +59,11 @@ impl Handler {
         }
     }
 
+    /// The class for tokens without a signature.
+    pub fn unsecured_class(side: &str) -> String {
+        format!("{PACKAGE}internals.unsecured.OAuthBearerUnsecured{side}CallbackHandler")
+    }
+
     /// The class that uses a provider.
     pub fn provider_class(side: &str) -> String {
         format!("{PACKAGE}OAuthBearer{side}CallbackHandler")
@@ -74,10 +79,24 @@ impl Keys<'_> {
         Some(trim(&text).to_owned()).filter(|text| !text.is_empty())
     }
 
+    /// Whether a key is set, even to an empty text.
+    fn is_written(&mut self, key: &str) -> bool {
+        (self.0)(key).is_some()
+    }
+
     fn number(&mut self, key: &'static str, default: f64) -> Result<f64, InvalidKey> {
         let number = self.text(key).map_or(Ok(default), |text| text.parse());
         let number = number.ok().filter(|n| n.is_finite() && *n >= 0.0);
         number.ok_or(Problem::NotNumber.of_key(key))
+    }
+
+    fn switch(&mut self, key: &'static str) -> Result<Option<bool>, InvalidKey> {
+        match self.text(key) {
+            None => Ok(None),
+            Some(word) if is_word(&word, "true") => Ok(Some(true)),
+            Some(word) if is_word(&word, "false") => Ok(Some(false)),
+            Some(_) => Err(Problem::NotSwitch.of_key(key)),
+        }
     }
 
     fn millis(&mut self, key: &'static str, default: f64) -> Result<Duration, InvalidKey> {
@@ -94,12 +113,17 @@ impl Keys<'_> {
         Ok((first, self.millis(max, 10_000.0)?.max(first)))
     }
 
-    fn handler(&mut self, key: &'static str, side: &'static str) -> Result<Handler, InvalidKey> {
+    /// Returns `None` if the key names no class.
+    fn handler(
+        &mut self,
+        key: &'static str,
+        side: &'static str,
+    ) -> Result<Option<Handler>, InvalidKey> {
         let Some(class) = self.text(key) else {
-            return Ok(Handler::Unsecured);
+            return Ok(None);
         };
         let handler = Handler::from_class(&class, side);
-        handler.ok_or_else(|| Problem::UnknownClass { class, side }.of_key(key))
+        handler.map(Some).ok_or_else(|| Problem::UnknownClass { class, side }.of_key(key))
     }
 }
 

@@ -65,7 +65,7 @@ impl Options<'_> {
         of_java.or_else(of_environment).or_else(of_module)
     }
 
-    fn text(&self, name: &str) -> Option<String> {
+    pub(super) fn text(&self, name: &str) -> Option<String> {
         self.find(name).map(|(value, _)| value)
     }
 

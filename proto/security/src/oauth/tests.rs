@@ -48,6 +48,7 @@ impl Signer {
 fn rules() -> ClaimRules {
     ClaimRules {
         audiences: vec!["kafka".to_owned()],
+        allows_unverified_audience: false,
         issuer: Some("i".to_owned()),
         clock_skew_ms: 30_000,
         principal_claim: "sub".to_owned(),
@@ -128,6 +129,9 @@ fn claims_are_checked_with_the_clock_skew() {
     let open = ClaimRules { audiences, ..rules() };
     check(&open, CLAIMS, 100_000).unwrap_err();
     check(&open, &CLAIMS.replace("aud", "x"), 100_000).unwrap();
+    check(&ClaimRules { allows_unverified_audience: true, ..open }, CLAIMS, 100_000).unwrap();
+    let listed = ClaimRules { allows_unverified_audience: true, ..rules() };
+    check(&listed, &CLAIMS.replace("kafka", "other"), 100_000).unwrap_err();
 }
 
 #[test]

@@ -15,12 +15,19 @@ use serde_json::Value;
 use super::endpoint::{Endpoint, basic_authorization, form_encode};
 use super::error::{InvalidKey, NoToken, Problem, RequestCause, RequestError};
 use super::strimzi::{self, Options};
-use super::{Handler, JAAS, Keys};
+use super::{Handler, JAAS, Keys, PACKAGE};
 use crate::SharedError;
 use crate::credential::{Failure, Issued, Lease, Owner, Policy, SecretHash, Source, random_share};
 
 const CLASS: &str = "sasl.login.callback.handler.class";
 pub(super) const URL: &str = "sasl.oauthbearer.token.endpoint.url";
+pub(super) const CLIENT_ID: &str = "sasl.oauthbearer.client.credentials.client.id";
+pub(super) const CLIENT_SECRET: &str = "sasl.oauthbearer.client.credentials.client.secret";
+const SCOPE: &str = "sasl.oauthbearer.scope";
+const RETRIEVER: &str = "sasl.oauthbearer.jwt.retriever.class";
+/// With one of these keys, Java's client sends an assertion instead of its secret.
+const ASSERTIONS: [&str; 2] =
+    ["sasl.oauthbearer.assertion.file", "sasl.oauthbearer.assertion.claim.iss"];
 /// Lifetime of a token that names none, or that has already expired by this machine's clock.
 const ASSUMED_LIFETIME_MS: f64 = 60_000.0;
 
@@ -97,7 +104,10 @@ impl TokenSource {
         get: &mut dyn FnMut(&str) -> Option<String>,
     ) -> Result<Option<Self>, InvalidKey> {
         let mut keys = Keys(get);
-        let handler = keys.handler(CLASS, "Login")?;
+        let handler = match keys.handler(CLASS, "Login")? {
+            Some(handler) => handler,
+            None => default_handler(module, &mut keys),
+        };
         let key = match handler {
             Handler::Strimzi => strimzi::TOKEN_URL,
             _ => URL,
@@ -185,30 +195,84 @@ impl TokenSource {
     }
 }
 
+/// Returns the handler of a file that names none. The example for client credentials in Apache's manual is such a file.
+fn default_handler(module: &LoginModule, keys: &mut Keys<'_>) -> Handler {
+    let has_no_principal = matches!(UnsecuredLogin::new(module), Ok(None));
+    if has_no_principal && keys.text(CLIENT_ID).is_some() {
+        Handler::Provider
+    } else {
+        Handler::Unsecured
+    }
+}
+
+/// Refuses a class that would get its token in another way than the URL implies.
+fn check_retriever(endpoint: &Endpoint, keys: &mut Keys<'_>) -> Result<(), InvalidKey> {
+    let Some(class) = keys.text(RETRIEVER) else {
+        return Ok(());
+    };
+    let is_file = matches!(endpoint, Endpoint::File(_));
+    match class.strip_prefix(PACKAGE) {
+        Some("DefaultJwtRetriever") => Ok(()),
+        Some("FileJwtRetriever") if is_file => Ok(()),
+        Some("ClientCredentialsJwtRetriever") if !is_file => Ok(()),
+        _ => Err(Problem::Retriever.of_key(RETRIEVER)),
+    }
+}
+
 /// Reads the keys and options of Kafka's handler.
 fn read_grant(module: &LoginModule, keys: &mut Keys<'_>) -> Result<Grant, InvalidKey> {
-    let endpoint = match Endpoint::new(URL, keys, Some(module))? {
-        file @ Endpoint::File(_) => return Ok(Grant::File(file)),
-        server => server,
-    };
-    let option = |name: &str| module.option(name).map(trim).filter(|text| !text.is_empty());
-    let (Some(id), Some(secret)) = (option("clientId"), option("clientSecret")) else {
-        return Err(Problem::NoClientCredentials.of_key(JAAS));
-    };
+    let endpoint = Endpoint::new(URL, keys, Some(module))?;
+    check_retriever(&endpoint, keys)?;
+    if matches!(endpoint, Endpoint::File(_)) {
+        return Ok(Grant::File(endpoint));
+    }
+    if let Some(key) = ASSERTIONS.into_iter().find(|key| keys.text(key).is_some()) {
+        return Err(Problem::Assertion.of_key(key));
+    }
+
+    let id = read_credential(module, keys, CLIENT_ID, "clientId")?;
+    let secret = read_credential(module, keys, CLIENT_SECRET, "clientSecret")?;
 
     let authorization = match keys.text("sasl.oauthbearer.header.urlencode") {
         Some(word) if is_word(&word, "true") => {
-            basic_authorization(&form_encode(id), &form_encode(secret))
+            basic_authorization(&form_encode(&id), &form_encode(&secret))
         }
-        _ => basic_authorization(id, secret),
+        _ => basic_authorization(&id, &secret),
     };
 
-    let scope = option("scope").map(|scope| format!("&scope={}", form_encode(scope)));
+    let scope = read_key_or_option(module, keys, SCOPE, "scope");
+    let scope = scope.map(|scope| format!("&scope={}", form_encode(&scope)));
     Ok(Grant::Credentials {
         endpoint,
         authorization,
         form: format!("grant_type=client_credentials{}", scope.unwrap_or_default()),
     })
+}
+
+/// Reads a key of Kafka 4, or else the option that it replaces. An empty key outranks the option too.
+fn read_key_or_option(
+    module: &LoginModule,
+    keys: &mut Keys<'_>,
+    key: &str,
+    option: &str,
+) -> Option<String> {
+    if keys.is_written(key) {
+        return keys.text(key);
+    }
+    module.option(option).map(trim).filter(|text| !text.is_empty()).map(str::to_owned)
+}
+
+fn read_credential(
+    module: &LoginModule,
+    keys: &mut Keys<'_>,
+    key: &'static str,
+    option: &str,
+) -> Result<String, InvalidKey> {
+    match read_key_or_option(module, keys, key, option) {
+        Some(text) => Ok(text),
+        None if keys.is_written(key) => Err(Problem::Empty.of_key(key)),
+        None => Err(Problem::NoClientCredentials.of_key(JAAS)),
+    }
 }
 
 impl Origin {

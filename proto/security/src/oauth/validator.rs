@@ -20,11 +20,36 @@ use super::endpoint::{Endpoint, read_file};
 use super::error::{InvalidKey, KeysError, Problem};
 use super::key_set::{KeySet, Selection};
 use super::strimzi::{self, Options};
-use super::{Handler, JAAS, Keys};
+use super::{Handler, JAAS, Keys, PACKAGE};
 
+const HANDLER: &str = "sasl.server.callback.handler.class";
 const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const REFRESH: &str = "sasl.oauthbearer.jwks.endpoint.refresh.ms";
 const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
+const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
+
+/// Kafka's classes with which its handler for providers checks a token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ValidatorClass {
+    /// A listener uses it like `Broker`.
+    Default,
+    Broker,
+    /// It verifies neither the signature nor the expiry.
+    Client,
+}
+
+impl ValidatorClass {
+    pub const KEY: &str = "sasl.oauthbearer.jwt.validator.class";
+
+    pub fn from_class(class: &str) -> Option<Self> {
+        match class.strip_prefix(PACKAGE)? {
+            "DefaultJwtValidator" => Some(Self::Default),
+            "BrokerJwtValidator" => Some(Self::Broker),
+            "ClientJwtValidator" => Some(Self::Client),
+            _ => None,
+        }
+    }
+}
 
 pub struct Validator(Kind);
 
@@ -59,9 +84,14 @@ impl Validator {
         get: &mut dyn FnMut(&str) -> Option<String>,
     ) -> Result<Self, InvalidKey> {
         let mut keys = Keys(get);
-        let (rules, settings) = match keys
-            .handler("sasl.server.callback.handler.class", "Validator")?
+        let handler = keys.handler(HANDLER, "Validator")?;
+        if handler.is_none()
+            && let Some(key) = find_key_for_signed_tokens(&mut keys, module)
         {
+            return Err(Problem::ChecksWithoutHandler(key).of_key(HANDLER));
+        }
+
+        let (rules, settings) = match handler.unwrap_or(Handler::Unsecured) {
             Handler::Unsecured => {
                 let validator = module.map(UnsecuredValidator::new).transpose();
                 let validator = validator.map_err(|why| Problem::Unsecured(why).of_key(JAAS))?;
@@ -138,8 +168,42 @@ impl Validator {
     }
 }
 
+/// Finds a key or an option of Strimzi that shows that the operator expects tokens of a provider.
+fn find_key_for_signed_tokens(
+    keys: &mut Keys<'_>,
+    module: Option<&LoginModule>,
+) -> Option<&'static str> {
+    const OPTIONS: [&str; 3] =
+        [strimzi::KEYS_URL, strimzi::ISSUER, "oauth.introspection.endpoint.uri"];
+
+    let class = keys.text(ValidatorClass::KEY).and_then(|class| ValidatorClass::from_class(&class));
+    let of_class = (class == Some(ValidatorClass::Broker)).then_some(ValidatorClass::KEY);
+    let of_kafka = [URL, ISSUER, AUDIENCE].into_iter().find(|key| keys.text(key).is_some());
+    let of_strimzi = OPTIONS.into_iter().find(|name| Options(module).text(name).is_some());
+    of_kafka.or(of_class).or(of_strimzi)
+}
+
+/// Reads a switch that lets a claim go unverified. Files for Kafka 3 lack both keys, so only a written `false` demands the
+/// `expected` one.
+fn allows_unverified(
+    keys: &mut Keys<'_>,
+    switch: &'static str,
+    expected: &'static str,
+) -> Result<bool, InvalidKey> {
+    match keys.switch(switch)? {
+        Some(false) if keys.text(expected).is_none() => {
+            Err(Problem::Unverified(switch).of_key(expected))
+        }
+        written => Ok(written == Some(true)),
+    }
+}
+
 fn read_rules(keys: &mut Keys<'_>) -> Result<ClaimRules, InvalidKey> {
-    let audiences = keys.text("sasl.oauthbearer.expected.audience");
+    allows_unverified(keys, "sasl.oauthbearer.allow.unverified.issuer", ISSUER)?;
+    let allows_unverified_audience =
+        allows_unverified(keys, "sasl.oauthbearer.allow.unverified.audience", AUDIENCE)?;
+
+    let audiences = keys.text(AUDIENCE);
     let audiences = audiences.iter().flat_map(|list| list.split(','));
     let skew = keys.number("sasl.oauthbearer.clock.skew.seconds", 30.0)?;
     let mut claim = |key: &str, default: &str| keys.text(key).unwrap_or_else(|| default.to_owned());
@@ -147,6 +211,7 @@ fn read_rules(keys: &mut Keys<'_>) -> Result<ClaimRules, InvalidKey> {
     let scope_claim = claim("sasl.oauthbearer.scope.claim.name", "scope");
     Ok(ClaimRules {
         audiences: audiences.map(|one| trim(one).to_owned()).collect(),
+        allows_unverified_audience,
         issuer: keys.text(ISSUER),
         clock_skew_ms: (skew * 1000.0) as i64,
         principal_claim,

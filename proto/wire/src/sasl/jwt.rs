@@ -118,6 +118,8 @@ impl<'a> Jwt<'a> {
 pub struct ClaimRules {
     /// A token needs one of these audiences. If the list is empty, a token must not have an audience.
     pub audiences: Vec<String>,
+    /// If the list is empty, a token may have any audience.
+    pub allows_unverified_audience: bool,
     pub issuer: Option<String>,
     pub clock_skew_ms: i64,
     pub principal_claim: String,
@@ -139,7 +141,7 @@ impl ClaimRules {
     fn check_parties(&self, token: &Jwt<'_>) -> Result<(), TokenRefusal> {
         let audiences = token.claim_strings("aud");
         let is_for_us = if self.audiences.is_empty() {
-            token.claims.get("aud").is_none_or(Value::is_null)
+            self.allows_unverified_audience || token.claims.get("aud").is_none_or(Value::is_null)
         } else {
             self.audiences.iter().any(|one| audiences.contains(&&**one))
         };

@@ -16,7 +16,7 @@ mod zookeeper;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use super::def::{Data, Key, Usage};
+use super::def::{Data, Key, Status, Usage};
 
 /// A key of topics and the broker keys that give its default, the strongest first
 /// (ServerTopicConfigSynonyms).
@@ -47,6 +47,11 @@ static TOPIC_BY_NAME: LazyLock<HashMap<&'static str, &'static TopicKey>> =
 /// Every broker key, area by area.
 pub fn broker_keys() -> impl Iterator<Item = &'static Key> {
     BROKER.iter().flat_map(|keys| keys.iter())
+}
+
+/// Whether a broker key is about TLS, logins or rights.
+pub(super) fn is_of_security(key: &Key) -> bool {
+    key.status == Status::Protection || security::KEYS.iter().any(|row| row.name == key.name)
 }
 
 /// Whether a broker key of this name has this usage.
@@ -113,7 +118,7 @@ pub fn synonyms_of(name: &str) -> Vec<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::def::{Kind, Status, VersionSpan};
+    use crate::config::def::{Kind, VersionSpan};
 
     #[test]
     fn names_are_unique_and_defaults_pass_their_own_validator() {

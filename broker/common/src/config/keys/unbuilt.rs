@@ -85,15 +85,11 @@ pub(super) const KEYS: &[(&str, &[&str])] = &[
         "remote.log.index.file.cache.ttl.ms",
         "remote.log.manager.follower.thread.pool.size",
     ]),
-    ("is not read: the audience and the issuer of a token are checked if sasl.oauthbearer.expected.* names them", &[
-        "sasl.oauthbearer.allow.unverified.audience",
-        "sasl.oauthbearer.allow.unverified.issuer",
+    ("limits a buffer of Java's TLS, and admits no client", &[
+        "ssl.max.net.write.buffer.bytes",
     ]),
-    ("names a Java class, which this broker cannot load", &[
-        "sasl.oauthbearer.jwt.retriever.class",
-        "sasl.oauthbearer.jwt.validator.class",
-    ]),
-    ("is not read: this broker gets its own token with the options of sasl.jaas.config", &[
+    ("belongs to this broker's own login with an assertion, which is not served. It admits no client, and a broker that \
+      would need such a login does not start", &[
         "sasl.oauthbearer.assertion.algorithm",
         "sasl.oauthbearer.assertion.claim.aud",
         "sasl.oauthbearer.assertion.claim.exp.seconds",
@@ -105,9 +101,6 @@ pub(super) const KEYS: &[(&str, &[&str])] = &[
         "sasl.oauthbearer.assertion.private.key.file",
         "sasl.oauthbearer.assertion.private.key.passphrase",
         "sasl.oauthbearer.assertion.template.file",
-        "sasl.oauthbearer.client.credentials.client.id",
-        "sasl.oauthbearer.client.credentials.client.secret",
-        "sasl.oauthbearer.scope",
     ]),
     ("is not built: each log directory gets new partitions", &[
         "cordoned.log.dirs",

@@ -14,7 +14,7 @@ pub(super) fn page() -> String {
     let of_zookeeper = zk_service::config::keys::all().map(zookeeper_row);
     let of_zookeeper = sorted_table(["key", "default", "effect"], of_zookeeper);
 
-    let of_broker = keys::broker_keys().map(broker_row);
+    let of_broker = keys::broker_keys().map(broker_row).chain(authorizer_rows());
     let of_broker = sorted_table(["key", "default", "changes at run time", "effect"], of_broker);
 
     let of_topics = keys::topic_keys().map(topic_row);
@@ -139,6 +139,21 @@ fn broker_row(key: &Key) -> [String; 4] {
         Update::ClusterWide | Update::Topic => "yes",
     };
     [code(key.name), default(key.default), at_run_time.to_owned(), effect(key)]
+}
+
+/// Returns the rows of the keys that only Kafka's authorizer defines.
+fn authorizer_rows() -> [[String; 4]; 2] {
+    [
+        (
+            "allow.everyone.if.no.acl.found",
+            Some("false"),
+            "All clients may use a resource that has no ACL.",
+        ),
+        ("super.users", None, "These principals may do everything. Semicolons separate them."),
+    ]
+    .map(|(name, value, effect)| {
+        [code(name), default(value), "after a restart".to_owned(), effect.to_owned()]
+    })
 }
 
 fn topic_row(TopicKey { key, synonyms }: &TopicKey) -> [String; 4] {

@@ -247,14 +247,108 @@ fn lists_of_allowed_urls_and_forbidden_modules_count() {
         "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls",
         "-Dorg.apache.kafka.disallowed.login.modules",
     );
+    let allowed = "-Dorg.apache.kafka.allowed.login.modules";
     for (option, part) in [
         (format!("{urls}=file:/keys,http://localhost/keys"), ""),
         (format!("{urls}=http://localhost/"), "does not list this URL"),
         (format!("{urls}="), "does not list this URL"),
         (format!("{modules}=a.B"), ""),
+        (format!("{allowed}=a.B"), "forbids"),
+        (format!("{allowed}=a.B,{package}.OAuthBearerLoginModule"), ""),
         (format!("{modules}=a.B,{package}.OAuthBearerLoginModule"), "forbids"),
     ] {
         assert_verdict(&check_with("broker", &file, &lines, &option), part, &option);
+    }
+}
+
+#[test]
+fn oauth_listener_starts_only_with_the_checks_that_its_keys_ask_for() {
+    const PACKAGE: &str = "org.apache.kafka.common.security.oauthbearer";
+    const HANDLER: &str = "sasl.server.callback.handler.class";
+    const CLASS: &str = "sasl.oauthbearer.jwt.validator.class";
+    const URL: &str = "sasl.oauthbearer.jwks.endpoint.url=http://localhost/keys";
+
+    let dir = tempfile::tempdir().unwrap();
+    let [(_, file), _] = files_with_tls(dir.path());
+    let verdict = |lines: &str, part: &str| {
+        let listeners = "listeners=PLAINTEXT://localhost:9092,SASL_PLAINTEXT://localhost:9093";
+        let all = format!("{listeners}\nsasl.enabled.mechanisms=OAUTHBEARER\n{lines}");
+        assert_verdict(&check_with("broker", &file, &all, ""), part, lines);
+    };
+
+    let own = "listener.name.sasl_plaintext.oauthbearer.";
+    let signed = format!("{URL}\n{own}{HANDLER}={PACKAGE}.OAuthBearerValidatorCallbackHandler");
+    for prefix in ["", "listener.name.sasl_plaintext.", own] {
+        verdict(&format!("{prefix}{URL}"), HANDLER);
+        verdict(&format!("{prefix}{CLASS}={PACKAGE}.BrokerJwtValidator"), HANDLER);
+        verdict(&format!("{signed}\n{prefix}{CLASS}=org.example.Own"), "cannot be loaded");
+        verdict(&format!("{signed}\n{prefix}{CLASS}={PACKAGE}.ClientJwtValidator"), "no signature");
+        verdict(&format!("{signed}\n{prefix}{CLASS}={PACKAGE}.BrokerJwtValidator"), "");
+    }
+
+    let unsecured = "internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler";
+    let jaas = format!("{own}sasl.jaas.config={PACKAGE}.OAuthBearerLoginModule required");
+    let default = format!("{CLASS}={PACKAGE}.DefaultJwtValidator");
+    let unverified = "sasl.oauthbearer.allow.unverified";
+    for (lines, part) in [
+        (default.clone(), ""),
+        (format!("{URL}\n{own}{HANDLER}="), HANDLER),
+        (format!("{URL}\n{own}{HANDLER}={PACKAGE}.{unsecured}"), ""),
+        ("sasl.oauthbearer.expected.issuer=lab".to_owned(), HANDLER),
+        (format!("{jaas} oauth.jwks.endpoint.uri=\"http://localhost/keys\";"), HANDLER),
+        (format!("listener.name.SASL_PLAINTEXT.{URL}"), "small letters"),
+        (format!("{signed}\n{CLASS}=org.example.Own\n{own}{default}"), "cannot be loaded"),
+        (format!("{signed}\n{unverified}.issuer=false"), "expected.issuer"),
+        (format!("{signed}\n{unverified}.audience=false"), "expected.audience"),
+        (format!("{signed}\n{unverified}.issuer=false\nsasl.oauthbearer.expected.issuer=lab"), ""),
+    ] {
+        verdict(&lines, part);
+    }
+}
+
+#[test]
+fn key_that_its_prefix_keeps_from_each_listener_gets_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let [(_, file), _] = files_with_tls(dir.path());
+    let cases = [
+        ("SSL.ssl.client.auth", "has no effect: write the listener's name in small letters"),
+        ("other.ssl.client.auth", "has no effect: no listener has that name"),
+        ("ssl.plain.ssl.client.auth", "has no effect: it cannot be set for one mechanism"),
+        ("ssl.authorizer.class.name", "has no effect: it cannot be set for one listener"),
+        ("sasl_ssl.sasl.jaas.config", "has no effect: write the mechanism"),
+        ("ssl.ssl.future.check", "is not a key of Kafka"),
+        ("sasl_ssl.oauthbearer.sasl.oauthbearer.future.check", "is not a key of Kafka"),
+    ];
+
+    let lines = cases.map(|(key, _)| format!("listener.name.{key}=required\n")).concat();
+    let printed = check_with("broker", &file, &lines, "").success();
+    for (key, warning) in cases {
+        assert!(printed.contains(&format!("listener.name.{key} {warning}")), "{key}: {printed}");
+    }
+}
+
+#[test]
+fn jaas_file_has_the_properties_that_java_sets_and_an_unknown_one_is_named() {
+    const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+
+    let dir = tempfile::tempdir().unwrap();
+    let jaas = dir.path().join("server.jaas");
+    let option = format!("-Djava.security.auth.login.config={}", jaas.display());
+    let sasl = "listeners=PLAINTEXT://localhost:9092,SASL_PLAINTEXT://localhost:9093\nsasl.enabled.mechanisms=PLAIN";
+    for (program, file) in files_with_tls(dir.path()) {
+        for (value, part) in [
+            ("${user.name}${user.dir}${user.home}${java.io.tmpdir}${file.separator}${os.name}", ""),
+            ("plum${app.pin}", "${app.pin} is not set"),
+            ("a${plum}", "a property that is not set"),
+        ] {
+            let section = |name| format!("{name} {{ {PLAIN} user_alice=\"{value}\"; }};\n");
+            std::fs::write(&jaas, section("Server") + &section("KafkaServer")).unwrap();
+
+            let lines = if program == "broker" { sasl } else { "" };
+            let checked = check_with(program, &file, lines, &option);
+            assert_verdict(&checked, part, value);
+            assert!(!checked.stderr.contains("plum"), "{checked:?}");
+        }
     }
 }
 

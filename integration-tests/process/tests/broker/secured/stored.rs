@@ -423,6 +423,28 @@ fn validator_without_keys_ends_the_start() {
 }
 
 #[test]
+fn stored_key_of_oauth_that_would_be_ignored_ends_the_start() {
+    let lab = Lab::new("SASL_PLAINTEXT");
+    lab.add("sasl.enabled.mechanisms=OAUTHBEARER");
+    let own = "listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer";
+    let cases = [
+        (format!("{own}.jwks.endpoint.url"), "http://localhost/keys", "callback.handler.class"),
+        (format!("{own}.jwt.validator.class"), "org.example.Own", "cannot be loaded"),
+    ];
+
+    for (key, value, part) in &cases {
+        lab.write(key, value);
+        lab.assert_refuses_start(part);
+    }
+
+    lab.write("log.retention.ms", "1000");
+    let _broker = lab.config.start();
+    for (key, value, _) in &cases {
+        assert_eq!(lab.alter(key, Some(value)), ErrorCode::INVALID_REQUEST, "{key}");
+    }
+}
+
+#[test]
 fn request_reloads_the_pem_of_a_provider_unless_its_certificate_is_worse() {
     let lab = Lab::new("SSL");
     let folder = lab.dir.path().join("tls");

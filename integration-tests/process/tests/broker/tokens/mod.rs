@@ -1,6 +1,7 @@
 //! Logins that end: re-authentication, OAUTHBEARER and delegation tokens, with Apache's client and next to Apache's broker.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a test")]
 
+mod client_keys;
 mod delegation;
 mod notifications;
 mod provider;
@@ -174,6 +175,7 @@ fn clients_log_in_with_tokens_and_keys_rotate() {
          sasl.enabled.mechanisms=OAUTHBEARER\nconnections.max.reauth.ms={SESSION_MS}\n\
          sasl.oauthbearer.expected.audience=other, kafka\nsasl.oauthbearer.expected.issuer=lab\n\
          listener.name.open.sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\n\
+         listener.name.open.{validator}={PACKAGE}.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler\n\
          listener.name.open.plain.sasl.jaas.config={PLAIN} user_alice=\"alice\";\n\
          listener.name.http.{validator}={PACKAGE}.OAuthBearerValidatorCallbackHandler\n\
          sasl.oauthbearer.jwks.endpoint.url=http://{}/keys\n\

@@ -205,6 +205,7 @@ ssl.trustStore.location=$tls/authority.pem
 sslQuorum=true
 ssl.quorum.keyStore.location=$tls/server.pem
 ssl.quorum.trustStore.location=$tls/authority.pem
+kafka.protectedRoots=/
 LINES
 }
 kafka_lines() {
@@ -241,6 +242,70 @@ share_users_authority() { # the folder of the machines
   done
 }
 
+print_apply_steps() {
+  cat <<'STEPS'
+# Prints the last value of a key, or nothing.
+read_value() { # configuration key
+  [ -f "$1" ] || return 0
+  read_file "$1" | tr -d '\r' | sed -e '/^[[:blank:]]*[#!]/d' -e ':join' -e '/\\$/ { N; s/\\\n[[:blank:]]*//; b join; }' |
+    sed -n "s/[[:blank:]]*\$//; s/^[[:blank:]]*$2[[:blank:]]*[=:[:blank:]][[:blank:]]*//p" | tail -n 1
+}
+
+close_folders() { # service, configuration, the service's user if it is known
+  case $1 in
+    zookeeper) read_value "$2" dataDir; read_value "$2" dataLogDir ;;
+    kafka) { read_value "$2" log.dirs; read_value "$2" log.dir; echo /tmp/kafka-logs; } | grep -m 1 . | tr , '\n' ;;
+  esac | while read -r folder; do
+    case $folder in
+      '') ;;
+      /*) [ ! -d "$folder" ] || close_data_folder "$1" "$folder" "${3:-$(stat -L -c %U "$folder")}" ;;
+      *) printf 'The data folder %s has no absolute path. Close it yourself, with: chmod o= FOLDER\n' "$folder" ;;
+    esac
+  done
+}
+
+apply() { # service, configuration, lines, the trust store
+  if [ ! -f "$2" ]; then
+    printf '%s is missing: nothing to change\n' "$2" >&2
+    return
+  fi
+  owner='' user=''
+  if [ -d "$prefix/$1_data" ]; then
+    owner=$(stat -L -c %u:%g "$prefix/$1_data") user=$(stat -L -c %U "$prefix/$1_data")
+  fi
+  read_file "$2" > "$next"
+  copy_keys "$(dirname "$2")/tls" "$owner" .former "$PWD/server.pem" "$4"
+  cut -d= -f1 "$3" | while read -r key; do
+    sed -i "s/^[[:blank:]]*$(echo "$key" | sed 's/[.]/[.]/g')[[:blank:]]*=/# &/" "$next"
+  done
+  { echo; cat "$3"; } >> "$next"
+  replace_file "$2" '' "${user:-$(id -u)}" < "$next"
+  close_folders "$1" "$2" "$user"
+  printf '%s has TLS.\n' "$2"
+}
+
+work=$(mktemp -d)
+next=$work/next
+trap 'rm -r "$work"' EXIT
+zookeeper=$prefix/zookeeper/conf/zoo.cfg kafka=$prefix/kafka/config/server.properties
+
+# ZooKeeper does not trust the authority of Kafka's clients, because its own clients can change the ACLs.
+cat authority.pem > "$work/authority.pem"
+[ ! -e users-authority.pem ] || cat users-authority.pem >> "$work/authority.pem"
+
+# The broker keeps its chroot, and ZooKeeper protects that one in addition to those that it lists.
+chroot=$(read_value "$kafka" zookeeper.connect | sed 's#^[^/]*##')
+roots=$(read_value "$zookeeper" kafka.protectedRoots | tr -d '[:blank:]')
+case ,$roots, in *,"${chroot:-/}",*) ;; *) roots=${roots:+$roots,}${chroot:-/} ;; esac
+[ -f "$kafka" ] || echo "This machine has no broker. If yours have a chroot, add it to kafka.protectedRoots in $zookeeper." >&2
+ROOTS=$roots awk '/^kafka.protectedRoots=/ { $0 = "kafka.protectedRoots=" ENVIRON["ROOTS"] } 1' zoo.cfg.tls > "$work/zoo.cfg"
+CHROOT=$chroot awk '/^zookeeper.connect=[^\/]*$/ { $0 = $0 ENVIRON["CHROOT"] } 1' server.properties.tls > "$work/server.properties"
+
+apply zookeeper "$zookeeper" "$work/zoo.cfg" "$PWD/authority.pem"
+apply kafka "$kafka" "$work/server.properties" "$work/authority.pem"
+STEPS
+}
+
 prefix_value=$(property_value "$prefix")
 folder_value=$(property_value "$folder")
 if [ $for_users = yes ]; then
@@ -273,39 +338,14 @@ for host in "$@"; do
   kafka_lines "$(address_of "$host")" > "$folder/$name/server.properties.tls"
   cat > "$folder/$name/apply.sh" <<APPLY
 #!/bin/sh
-# Installs the certificate of $name, and turns TLS on in the configuration of both services. Earlier lines with the same keys
-# become comments. Restart the services after that.
+# Installs the certificate of $name, turns TLS on in the configuration of both services, and closes their data to other users.
+# Earlier lines with the same keys become comments. Restart the services after that.
 set -eu
 cd "\$(dirname "\$0")"
+prefix=$(shell_word "$prefix")
 $file_functions
 
-apply() { # configuration, lines, a folder of the service's user, the trust store
-  if [ ! -f "\$1" ]; then
-    printf '%s is missing: nothing to change\n' "\$1" >&2
-    return
-  fi
-  owner=
-  if [ -d "\$3" ]; then owner=\$(stat -L -c %u:%g "\$3"); fi
-  read_file "\$1" > "\$next"
-  copy_keys "\$(dirname "\$1")/tls" "\$owner" .former "\$PWD/server.pem" "\$4"
-  cut -d= -f1 "\$2" | while read -r key; do
-    sed -i "s/^[[:blank:]]*\$(echo "\$key" | sed 's/[.]/[.]/g')[[:blank:]]*=/# &/" "\$next"
-  done
-  { echo; cat "\$2"; } >> "\$next"
-  replace_file "\$1" < "\$next"
-  printf '%s has TLS.\n' "\$1"
-}
-work=\$(mktemp -d)
-next=\$work/next
-trap 'rm -r "\$work"' EXIT
-
-# ZooKeeper does not trust the authority of Kafka's clients, because its own clients can change the ACLs.
-cat authority.pem > "\$work/authority.pem"
-[ ! -e users-authority.pem ] || cat users-authority.pem >> "\$work/authority.pem"
-
-prefix=$(shell_word "$prefix")
-apply "\$prefix/zookeeper/conf/zoo.cfg" zoo.cfg.tls "\$prefix/zookeeper_data" "\$PWD/authority.pem"
-apply "\$prefix/kafka/config/server.properties" server.properties.tls "\$prefix/kafka_data" "\$work/authority.pem"
+$(print_apply_steps)
 APPLY
 done
 share_users_authority "$folder"

@@ -35,12 +35,71 @@ read_file() ( # file
 )
 
 # Writes standard input to a file, which a power cut leaves whole. An existing file keeps its owner and mode.
-replace_file() ( # file [new owner]
+replace_file() ( # file [new owner] [the user of the server whose settings it has]
   file=$(resolve_path "$1") && enter_folder "$(dirname "$file")" && own=$(mktemp -d) || exit
   trap 'rm -r "$own"' EXIT
   file=./${file##*/}
   [ ! -e "$file" ] || cp -pP --attributes-only "$file" "$own/next" || exit
-  [ ! -L "$own/next" ] && cat > "$own/next" && chown "${2:-}" "$own/next" && put_file "$own/next" "$file"
+  [ ! -L "$own/next" ] && cat > "$own/next" && chown "${2:-}" "$own/next" || exit
+  [ -z "${3:-}" ] || close_secrets "$own/next" "$3" || exit
+  put_file "$own/next" "$file"
+)
+
+is_in_group_of() { # user file
+  id -G "$1" | grep -qw "$(stat -c %g "$2")"
+}
+
+# Comments count too, because a changed line stays as one. The words are those of proto/security/src/secrets.rs.
+has_secret() { # file
+  grep -aiE '(pass(word|wd|phrase)|secret|credential|superdigest|hmac|assertion|(keystore|master|private)\.key|(access|refresh|bearer)\.token)[a-z0-9._-]*[[:blank:]]*[=:]' -q "$1" ||
+    grep -aiE '^[[:blank:]]*[a-z0-9._-]*(password|secret)[[:blank:]]+[^[:space:]]|(^|[[:blank:]])user_[^=[:blank:]]+[[:blank:]]*=|://[^/[:blank:]]+:[^/[:blank:]]+@' -q "$1"
+}
+
+# Closes a file with a password to other users. The server reads it as its owner, or through its group.
+close_secrets() { # a file in a folder of root, the server's user
+  [ -n "$(find "$1" -perm /o=rwx)" ] && has_secret "$1" || return 0
+  if [ "$(stat -c %u "$1")" != "$(id -u "$2")" ]; then
+    is_in_group_of "$2" "$1" || { chgrp "$(id -g "$2")" "$1" && chmod g-w "$1"; } || return
+    chmod g+r "$1" || return
+  fi
+  chmod o= "$1"
+}
+
+run_as() { # user -- command...
+  if [ "$(id -u "$1")" = "$(id -u)" ]; then (shift 2; "$@"); else runuser -u "$@"; fi
+}
+
+# Closes a server's data to other users, and prints a sentence if the folder itself stays open. A folder without that data is left
+# alone, because the server's user may name any folder in its configuration.
+close_data_folder() ( # zookeeper|kafka, folder, the server's user
+  folder=$2 user=$3
+  [ -d "$folder" ] || exit 0
+  enter_folder "$folder" || exit
+  case $1 in
+    zookeeper) mark=version-2 names='version-2|myid' ;;
+    kafka) mark=meta.properties names='.+-[0-9]+(\..+-(delete|future|stray))?|deleted-topic-.+|.+-checkpoint|sync-journal|partition-inventory|meta\.properties' ;;
+  esac
+  [ -e $mark ] || exit 0
+  set -- -mindepth 1 -maxdepth 1 -regextype posix-extended
+  names="\./($names|scrub\.json|\.why-history.*)"
+
+  # A link may lead to another disk, so this runs with the user's rights. The server may remove an entry in the meantime.
+  find . "$@" -regex "$names" -print0 | run_as "$user" -- xargs -0r chmod -f o= || :
+
+  others=$(find . "$@" -ignore_readdir_race ! -regex "$names" ! -name lost+found ! \( -type f -user "$user" \) -print -quit)
+  if [ -z "$others" ] && [ ! -k . ] && run_as "$user" -- test -w .; then
+    # A server that has only the rights of other users there must keep them.
+    [ "$(stat -c %u .)" = "$(id -u "$user")" ] || { is_in_group_of "$user" . && [ -n "$(find . -maxdepth 0 -perm -g=rwx)" ]; } ||
+      chown -f "$user" . || :
+    [ "$(stat -c %u .)" != "$(id -u "$user")" ] && ! is_in_group_of "$user" . || chmod -f o= . || :
+  fi
+
+  [ -n "$(find . -maxdepth 0 -perm /o=rwx)" ] || exit 0
+  if [ -z "$(find -L . "$@" -ignore_readdir_race -regex "$names" ! -name myid -perm /o=rwx -print -quit)" ]; then
+    echo "$folder is not only the server's, so it stays open. The server's data in it is closed."
+  else
+    echo "Other users can still read the data in $folder. Check its owner, and the options of its mount."
+  fi
 )
 
 put_file() { # source, name in the current folder

@@ -167,7 +167,7 @@ configure() { # [joins]
     # The user who runs both the server and this script has edited the file without sudo on the other machines.
     owner=
     [ ! -e "$given/$service.new" ] || [ "${server[$service.user]}" != "${SUDO_USER:-}" ] || owner=$SUDO_USER:
-    replace_file "$file" "$owner" < "$given/next"
+    replace_file "$file" "$owner" "${server[$service.user]}" < "$given/next"
   done
   find_servers
   write_myid
@@ -219,6 +219,27 @@ delete_keys_in() ( # folder
   sync .
 )
 
+close_data_folders() {
+  local service folder
+  find_servers
+  for service in zookeeper kafka; do
+    while IFS= read -r folder; do
+      close_data_folder $service "$folder" "${server[$service.user]}"
+    done <<< "${server[$service.folders]}"
+  done
+}
+
+is_empty_folder() { [ -z "$(find "$1/" -mindepth 1 -maxdepth 1 ! -name myid ! -name lost+found -print -quit)" ]; }
+
+# The mount point of a new disk is open to all users. A folder that will contain another data folder must stay so.
+close_empty_folders() { # service
+  local folder all=$'\n'${server[zookeeper.folders]}$'\n'${server[kafka.folders]}
+  while IFS= read -r folder; do
+    is_empty_folder "$folder" && [[ $all != *$'\n'"${folder%/}"/[!$'\n']* ]] || continue
+    runuser -u "${server[$1.user]}" -- chmod -f o= "$folder" || true
+  done <<< "${server[$1.folders]}"
+}
+
 # Creates the folders of data and logs. A folder with files keeps its owner.
 make_folders() { # service
   local folder user
@@ -235,7 +256,8 @@ make_folders() { # service
     [ -e "$folder" ] || (enter_folder "$folder" && chmod 750 .)
     (
       enter_folder "$folder" || exit
-      [ -n "$(find . -mindepth 1 -maxdepth 1 ! -name myid ! -name lost+found -print -quit)" ] || chown "$user:" .
+      ! is_empty_folder . || chown "$user:" .
     )
   done < <(echo "${server[$1.folders]}"; echo "/opt/$1/logs")
+  close_empty_folders "$1"
 }

@@ -46,7 +46,7 @@ adopt_layout() { # service, user, configuration file, the exporter's option or "
   runuser -u "$2" -- mkdir -p "${3%/*}" 2> /dev/null || true
   # The plan builds on the lines that the user has prepared. Premise: only a missing file or an unchanged sample is replaced.
   if is_sample "$3" && ! is_sample "$former"; then
-    read_file "$former" | replace_file "$3"
+    read_file "$former" | replace_file "$3" '' "$2"
   fi
   if [ -e "$drop_in" ] && [ "$2 $3" != "${server[$1.user]} $former" ]; then
     mv -T --backup=numbered "$drop_in" "$drop_in.before-deploy"

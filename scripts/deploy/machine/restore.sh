@@ -46,6 +46,7 @@ restore_file() ( # service source target
   [[ $owner = root && $2 != *.config ]] || [ "$owner" = "${server[$1.user]}" ] || chmod g+r "$2"
   [ "$owner" = "${server[$1.user]}" ] || owner=root
   chown "$owner:$(id -g "${server[$1.user]}")" "$2" && chmod g-w "$2"
+  close_secrets "$2" "${server[$1.user]}"
 
   # Premise: a file of the user that is replaced has a copy.
   is_sample "$target" || cmp -s "$2" "$name" || cp -pPT --backup=numbered "$name" "$name.before-restore"

@@ -161,7 +161,8 @@ fn removed_machine_loses_only_the_keys_that_can_be_made_again() {
 fn brokers_keep_the_authority_of_their_clients() {
     let dir = tempfile::tempdir().unwrap();
     write_files(dir.path(), &["kafka/config/server.properties", "zookeeper/conf/zoo.cfg"]);
-    let script = r#""$0" --prefix "$PWD" keys pi1; "$0" --users keys importer; "$0" --prefix "$PWD" keys pi2
+    let script = r#"printf '\nlog.dirs=%s\n' "$PWD/data" >> kafka/config/server.properties
+        "$0" --prefix "$PWD" keys pi1; "$0" --users keys importer; "$0" --prefix "$PWD" keys pi2
         for pi in pi1 pi2; do
           sh keys/$pi/apply.sh
           cat keys/{,users/}authority.pem | cmp - kafka/config/tls/authority.pem

@@ -8,6 +8,7 @@ mod deletions;
 mod deploy;
 mod healthy;
 mod packages;
+mod permissions;
 mod quickstart_cluster;
 mod released;
 mod toolchains;

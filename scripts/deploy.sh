@@ -11,6 +11,7 @@ usage() {
 usage: deploy.sh [[USER@]HOST]... [OPTION]...
 Installs both services on these machines and starts them. In a running cluster it upgrades one machine at a time, or
 replaces Apache's servers. It keeps data and your lines in the configuration, and continues an interrupted run.
+A new cluster gets TLS and ACLs. An existing one stays open or secured.
   HOST                  a machine with Debian or Raspberry Pi OS, by the name that the others and the clients use.
                         Name all machines of the cluster, or none for those of the previous run
   --status              prints the roles of all servers and the doctor's verdict. It changes nothing, and needs no password of sudo
@@ -26,7 +27,8 @@ replaces Apache's servers. It keeps data and your lines in the configuration, an
   --skip-records REGEX  with --backup: saves these topics without their records
   --list, --verify      with --backup: lists the runs, or reads one of them whole, and adds none
   --run NUMBER          with --restore or --verify: takes this run in the place of the newest
-  --secure              turns TLS and ACLs on, or renews the certificates
+  --open                founds a cluster without TLS and ACLs. Any program that reaches it can read and change all data
+  --secure              turns TLS and ACLs on in an existing cluster, closes its data to other users, and renews the certificates
   --close-plaintext     with --secure: closes the ports without TLS and enforces ACLs, even if that cuts clients off
   --new-authority       with --secure: lets the servers also trust a new authority, if the folder of the keys is lost
   --drop-old-authority  with --secure: lets the servers use and trust only that new authority
@@ -56,8 +58,10 @@ done
 
 dry_run=no keys=$root/keys packages='' wait_seconds=900 removed_client='' joining=() leaving=()
 # The options for the planner, and those that add-client.sh needs too.
-wishes=() changes=() consents=() repeated_options=
-accepts_system_disk=no wants_status=no is_recalled=no backup='' backup_option='' changed_keys=' '
+wishes=() changes=() consents=() choices=() repeated_options=
+accepts_system_disk=no wants_status=no wants_open=no is_recalled=no backup='' backup_option='' changed_keys=' '
+
+is_wished() { [[ " ${wishes[*]} " == *" $1 "* ]]; }
 
 add_change() { # --set|--unset, its value
   local key=${2%%=*}
@@ -87,6 +91,7 @@ while [ $# -gt 0 ]; do
   esac
   case $1 in
     --status) wants_status=yes ;;
+    --open) wants_open=yes ;;
     --dry-run) dry_run=yes ;;
     --verbose) is_verbose=yes ;;
     --accept-loss) consents=("$1") ;;
@@ -128,6 +133,7 @@ while [ $# -gt 0 ]; do
 done
 
 [ ${#consents[@]} = 0 ] || [ ${#changes[@]} != 0 ] || fail "--accept-loss needs --set or --unset" 2
+[ $wants_open = no ] || ! is_wished --secure || fail "--open and --secure contradict each other. Leave out one of them" 2
 other_options=${joining[*]}${leaving[*]}${wishes[*]}
 [ ${#changes[@]} = 0 ] || [ -z "$other_options${backup_option#--restore}" ] || [ "$other_options$backup_option" = --secure--restore ] ||
   fail "--set and --unset need a run of their own" 2
@@ -156,7 +162,6 @@ for target in "${joining[@]}"; do add_machine "$target" joins; done
 remaining=("${names[@]}")
 for target in "${leaving[@]}"; do add_machine "$target" leaves; done
 
-is_wished() { [[ " ${wishes[*]} " == *" $1 "* ]]; }
 is_removal() { is_wished --back-to-apache || is_wished --uninstall; }
 # The names may be missing only because a variable of the caller is empty.
 ! is_removal || [ $is_recalled = no ] || fail "--back-to-apache and --uninstall need the names of the machines: ${targets[*]}" 2
@@ -199,6 +204,7 @@ for n in "${!sudo_commands[@]}"; do
   [ "${sudo_commands[n]}" != 'sudo -n' ] || [ -t 0 ] || connect "$n"
 done
 send_planners
+send_open_option
 run_plan
 
 if is_removal; then

@@ -67,7 +67,8 @@ recall_machines() { # machines to leave out...
 }
 
 make_keys() { # the names of a machine, separated by commas...
-  command -v openssl > /dev/null || install_packages "openssl is missing." openssl || exit 1
+  command -v openssl > /dev/null || install_packages "openssl is missing." openssl ||
+    fail "the certificates need openssl on this computer. Install it, and run the same command again"
   "$root/scripts/secure.sh" "$keys" "$@" > /dev/null
   "$root/scripts/secure.sh" --users "$keys"
 }

@@ -4,7 +4,7 @@
 # The version of the lines between these scripts and the planner.
 planner_protocol=2
 # The steps that these scripts know in addition. An older planner ignores these versions.
-planner_additions=(2.1 2.2 2.3)
+planner_additions=(2.1 2.2 2.3 2.4)
 
 problem() { problems+=("$*"); }
 
@@ -142,6 +142,13 @@ send_planners() {
     problem "${names[n]}: no package has a deploy-planner that runs there and fits this script. Build one with: scripts/package.sh $architecture"
   done
   stop_for_problems
+}
+
+# An older planner refuses --open, and founds an open cluster without it.
+send_open_option() {
+  local answering=("${!planners[@]}")
+  [ $wants_open = yes ] && [ "$(call "${answering[0]}" run_planner protocol 2.4 2> /dev/null)" = 2.4 ] || return 0
+  choices=(--open)
 }
 
 # Older tools keep no runs.

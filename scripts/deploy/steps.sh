@@ -2,7 +2,7 @@
 # Asks the planner, and carries out its steps. Sourced by deploy.sh, never run.
 # scripts/deploy/planner/src/script.rs describes the lines of both directions.
 
-has_begun=no has_set_up=no is_takeover=no
+has_begun=no has_set_up=no has_made_keys=no is_takeover=no
 # The brokers that have replicas, and that no machine has.
 former_brokers=()
 # By the number of a machine.
@@ -67,7 +67,7 @@ ask_planner() { # plan|addresses
   stop_for_problems
   {
     [ "$planner_protocol" = 1 ] || printf 'protocol %s\n' "${planner_additions[@]}" "$planner_protocol"
-    printf '%s\n' "${wishes[@]}" "${changes[@]}" "${consents[@]}" "target ${targets[0]}" "options $repeated_options"
+    printf '%s\n' "${wishes[@]}" "${changes[@]}" "${consents[@]}" "${choices[@]}" "target ${targets[0]}" "options $repeated_options"
     [ -z "$last_run" ] || printf 'saved %s\n' "$(< "$last_run/cluster.json")"
     describe_keys
     describe_runs
@@ -78,9 +78,18 @@ ask_planner() { # plan|addresses
   } | call_with_input "${answering[0]}" run_planner "$1" || fail "the planner on ${names[answering[0]]} has failed"
 }
 
+# Only the planner of an older package plans that.
+founds_open_cluster_unasked() {
+  [ $wants_open = no ] && grep -q '^say 0 Note: This founds a new cluster' "$work/plan" && ! grep -q '^make-keys ' "$work/plan"
+}
+
 run_plan() {
   local lines
   ask_planner plan > "$work/plan"
+  if founds_open_cluster_unasked; then
+    wishes+=(--secure)
+    ask_planner plan > "$work/plan"
+  fi
   mapfile -t lines < "$work/plan"
   run_steps "${lines[@]}"
 }
@@ -115,9 +124,10 @@ run_steps() { # line...
         has_begun=yes
         is_removal || record_cluster
         ;;
-      make-keys) has_set_up=yes; make_keys "${words[@]}" ;;
+      make-keys) has_set_up=yes has_made_keys=yes; make_keys "${words[@]}" ;;
       make-revocations) collect_revocations; make_revocations ;;
       copy-keys) progress "$n" "copying the certificates"; give_keys "$n" "$rest"; change "$n" install_keys "$rest" ;;
+      close-folders) close_folders "$n" ;;
       send) has_set_up=yes; send_package "$n" ;;
       give) printf '%s\n' "${rest#* }" > "$work/given/${words[0]##*/}" ;;
       change) change "$n" "${words[@]}" ;;
@@ -189,6 +199,15 @@ check() { # number function argument...
   rm -r "$work/given"
 }
 
+close_folders() { # number
+  local line lines
+  progress "$1" "closing the data folders"
+  lines=$(call "$1" close_data_folders) || stop_rollout "${names[$1]}: its data folders could not be closed"
+  while IFS= read -r line; do
+    [ -z "$line" ] || say "Note: ${names[$1]}: $line"
+  done <<< "$lines"
+}
+
 check_layout() { # number service user need...
   local line lines needs=("${@:4}")
   [ $accepts_system_disk = no ] || needs=("${needs[@]/#disk:/path:}")
@@ -220,7 +239,7 @@ wait_for() { # Full|Short|Optional NUMBER:CONDITION...
     missing=${missing:-it does not answer}
     if [ $status = 4 ] || [ $SECONDS -ge $end ]; then
       # A firewall that rejects a connection looks like a port without a server, so the plan has not seen it.
-      ! is_wished --secure || missing+=". If the machines have firewalls, these must allow the ports 2281 and 9093"
+      [ $has_made_keys = no ] || missing+=". If the machines have firewalls, these must allow the ports 2281 and 9093"
       # A condition with an argument is about the cluster, and not about the machine that was asked.
       [[ $item != *\{* ]] || stop_rollout "$missing"
       erase_status

@@ -299,7 +299,9 @@ pub(crate) enum Goal {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Options {
     pub goal: Goal,
+    /// True with `--secure`, and for a new cluster without `--open`.
     pub is_secure: bool,
+    pub is_open: bool,
     pub closes_plaintext: bool,
     pub is_new_cluster: bool,
     pub adds_authority: bool,
@@ -326,6 +328,8 @@ pub(crate) struct Options {
     pub knows_layouts: bool,
     /// True if the script has named [`crate::ADMINISTRATORS`].
     pub knows_administrators: bool,
+    /// True if the script has named [`crate::SAFE_DEFAULTS`].
+    pub knows_safe_defaults: bool,
     /// True after a step `PlanAgain`.
     pub is_second_plan: bool,
     pub keys: String,

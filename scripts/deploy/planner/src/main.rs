@@ -32,6 +32,8 @@ const ADDITIONS: &str = "2.1";
 const LAYOUTS: &str = "2.2";
 /// A script that also names this version writes the rule of sudo for administrators too.
 const ADMINISTRATORS: &str = "2.3";
+/// A script that also names this version has `--open`, and knows the step that closes the data folders.
+const SAFE_DEFAULTS: &str = "2.4";
 /// The version of a script that names none. This program serves it too.
 const FIRST_PROTOCOL: &str = "1";
 
@@ -89,6 +91,7 @@ fn run(args: &[&str]) -> Result<Vec<String>, Failure> {
     Ok(match *args {
         ["protocol"] => vec![FIRST_PROTOCOL.into()],
         ["protocol", PROTOCOL] => vec![PROTOCOL.into()],
+        ["protocol", SAFE_DEFAULTS] => vec![SAFE_DEFAULTS.into()],
         ["protocol", "status"] => vec!["status".into()],
         ["plan"] => request().map(|(machines, options)| script::answer(&machines, &options))?,
         ["addresses"] => request()

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::facts::{Goal, Machine, Options, Part, ServerLayout, Service, WayBack};
 use crate::plan::{self, Edit, Needs, Step, report, summary};
 use crate::saved::SavedCluster;
-use crate::{ADDITIONS, ADMINISTRATORS, Failure, LAYOUTS, PROTOCOL};
+use crate::{ADDITIONS, ADMINISTRATORS, Failure, LAYOUTS, PROTOCOL, SAFE_DEFAULTS};
 
 pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failure> {
     let mut machines = Vec::<Machine>::new();
@@ -18,6 +18,7 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failur
         let optional = (!value.is_empty()).then(|| value.to_owned());
         match (key, machines.last_mut()) {
             ("--secure", _) => options.is_secure = true,
+            ("--open", _) => options.is_open = true,
             ("--close-plaintext", _) => options.closes_plaintext = true,
             ("--new-cluster", _) => options.is_new_cluster = true,
             ("--new-authority", _) => options.adds_authority = true,
@@ -43,6 +44,7 @@ pub(crate) fn read_request(text: &str) -> Result<(Vec<Machine>, Options), Failur
             ("protocol", _) if value == ADDITIONS => options.knows_additions = true,
             ("protocol", _) if value == LAYOUTS => options.knows_layouts = true,
             ("protocol", _) if value == ADMINISTRATORS => options.knows_administrators = true,
+            ("protocol", _) if value == SAFE_DEFAULTS => options.knows_safe_defaults = true,
             ("protocol", _) => options.wants_summary = value == PROTOCOL,
             ("again", _) => options.is_second_plan = true,
             ("keys", _) => options.keys = value.into(),
@@ -198,6 +200,7 @@ fn encode_step(n: usize, step: &Step, machines: &[Machine]) -> Vec<String> {
             change("forwarding the scripts", &format!("forward_scripts {}", all.join(" ")))
         }
         Step::CopyKeys(keys) => vec![format!("copy-keys {n} {keys:?}")],
+        Step::CloseFolders => vec![format!("close-folders {n}")],
         Step::Configure(edit) => [give(edit), change("writing the settings", "configure")].concat(),
         Step::SetMembers(edit) => {
             [give(edit), change("starting zookeeper with the new members", "set_members")].concat()

@@ -138,6 +138,12 @@ impl Settings {
         connect.find('/').map_or("", |at| &connect[at..])
     }
 
+    /// Whether a broker with these settings shows a certificate to ZooKeeper.
+    pub(crate) fn has_certificate_for_zookeeper(&self) -> bool {
+        self.has("zookeeper.ssl.client.enable", "true")
+            && self.get("zookeeper.ssl.keystore.location").is_some()
+    }
+
     /// Returns the data folders that the file names.
     pub(crate) fn data_folders(&self, service: Service) -> Vec<String> {
         let folders = match service {
@@ -163,6 +169,9 @@ impl Settings {
         self.get("super.users").into_iter().flat_map(|users| users.split(';')).map(str::trim)
     }
 }
+
+/// The key of ZooKeeper that lists the chroots whose znodes of Kafka need an identity.
+pub(crate) const PROTECTED_ROOTS_KEY: &str = "kafka.protectedRoots";
 
 /// The key and the usual port of the broker's status page.
 pub(crate) const PAGE_PORT_KEY: &str = "metrics.http.port";

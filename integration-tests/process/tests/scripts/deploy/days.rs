@@ -56,7 +56,7 @@ impl Life {
             acknowledged: Vec::new(),
             rng,
         };
-        life.deploy(if is_secure { "--secure" } else { "" });
+        life.deploy(if is_secure { "" } else { "--open" });
         create_topic(&life.pis, life.admin());
         life.replace_producer();
         Some(life)

@@ -20,6 +20,7 @@ use super::assert_installed_programs_run;
 use super::origin::{Origin, PASSWORD, prepare_card, try_single_broker};
 use super::pis::{ALL_NAMES, NAMES, Pis, shell};
 use super::producer::connection;
+use super::strangers::assert_strangers_get_nothing;
 
 const ADMIN: &str = "clone/keys/client/client.properties";
 /// The guide's examples need three replicas, which the tutorials do not have.
@@ -437,7 +438,7 @@ fn assert_serves(port: u16, mut process: Process) {
 }
 
 fn run_guide(origin: Origin, java: Option<Java>, is_chosen: impl Fn(&Block) -> bool) {
-    let blocks: Vec<Block> = guide_pages().iter().flat_map(|page| read_blocks(page)).collect();
+    let mut blocks: Vec<Block> = guide_pages().iter().flat_map(|page| read_blocks(page)).collect();
     let python = match python("confluent-kafka", &[CONFLUENT_KAFKA]) {
         Ok(python) => python,
         Err(reason) => return skipped(&reason),
@@ -447,6 +448,8 @@ fn run_guide(origin: Origin, java: Option<Java>, is_chosen: impl Fn(&Block) -> b
     let mut reader = Reader::new(pis, &python, origin);
     if origin != Origin::Founded {
         reader.migrate(java);
+        // The first page tells the owner of an existing cluster to add this option.
+        blocks[0].commands += " --secure";
     }
     for block in blocks.iter().filter(|block| !block.is_left_out && is_chosen(block)) {
         reader.run(block);
@@ -482,7 +485,11 @@ fn reader_of_the_guide_sends_records_replaces_a_card_and_restores_a_backup() {
 fn owner_of_a_founded_cluster_stops_it_starts_it_and_asks_for_its_status() {
     let Some(pis) = Pis::boot() else { return };
     let mut reader = Reader::new(pis, Path::new("/usr/bin/python3"), Origin::Founded);
+    let mount_ssd =
+        "mkdir -p /srv/ssd/lost+found /opt/kafka_data; mount --bind /srv/ssd /opt/kafka_data";
+    reader.pis.on(0, mount_ssd);
     reader.run(&read_blocks("docs/guide/start.md")[0]);
+    assert_strangers_get_nothing(&reader.pis, "clone/keys");
 
     // The machines see the host's other folders in /opt, where the containerd of another test creates one.
     let describe_files = "find /opt/zookeeper* /opt/kafka* /etc/sudoers.d /var/lib/zookeeper-kafka /var/lib/deploy-planner* \

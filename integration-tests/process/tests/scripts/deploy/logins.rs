@@ -23,6 +23,14 @@ fn ask_status(pis: &Pis, options: &str) -> Finished {
     done
 }
 
+fn create_in_zookeeper(pis: &Pis, topic_options: &str) {
+    let tls = "/opt/zookeeper/conf/tls";
+    pis.on(0, &format!(
+        "KAFKA_OPTS='-Dzookeeper.client.secure=true -Dzookeeper.ssl.keyStore.location={tls}/server.pem \
+         -Dzookeeper.ssl.trustStore.location={tls}/authority.pem' kafka-topics.sh --zookeeper localhost:2281 --create {topic_options}"
+    ));
+}
+
 fn assert_rule_follows_the_users(pis: &Pis) {
     // Root needs no rule, so this is also a cluster of an earlier release.
     assert!(!deploy_as(pis, "root", "--secure", 0).contains("sudo without a password"));
@@ -54,7 +62,7 @@ fn assert_status_needs_no_root(pis: &Pis) {
     assert!(output.contains("the doctor has not asked the brokers"), "{output}");
 
     // No page has a finding with this id, so the doctor uses the owner's key although the page answers.
-    pis.on(0, "kafka-topics.sh --zookeeper localhost:2181 --create --topic brief --replica-assignment 1 --config retention.ms=30");
+    create_in_zookeeper(pis, "--topic brief --replica-assignment 1 --config retention.ms=30");
     wait_until("the finding", || ask_status(pis, "").stdout.contains("[retention]"));
 
     // The doctor's advice names its own option, so the script names the files behind it.
@@ -93,10 +101,7 @@ fn assert_status_needs_no_root(pis: &Pis) {
     // The doctor still asks the broker with that key.
     wait_until("the finding", || ask_status(pis, "").stdout.contains("[retention]"));
 
-    pis.on(
-        0,
-        "kafka-topics.sh --zookeeper localhost:2181 --create --topic lost --replica-assignment 7",
-    );
+    create_in_zookeeper(pis, "--topic lost --replica-assignment 7");
     wait_until("the error", || ask_status(pis, "").stdout.contains("lost-0"));
     let done = ask_status(pis, "");
     assert!(done.status.code() == Some(1) && done.stdout.contains(roles));

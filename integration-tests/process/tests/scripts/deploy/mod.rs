@@ -19,6 +19,7 @@ mod pis;
 mod producer;
 mod refusals;
 mod repairs;
+mod strangers;
 mod tutorial;
 
 use std::fs;
@@ -54,6 +55,7 @@ fn assert_only_tls_is_open(pis: &Pis) {
         "! grep -E '^(portUnification|authorizer.dry|allow.everyone)' /opt/zookeeper/conf/zoo.cfg {BROKER_FILE}"
     );
     pis.on_each(&weak);
+    pis.on_each("grep -x kafka.protectedRoots=/ /opt/zookeeper/conf/zoo.cfg");
 }
 
 /// Runs the command for records that `deploy.sh` has printed in `log`.
@@ -101,21 +103,23 @@ fn cluster_is_installed_upgraded_and_secured_under_a_producer() {
     // With the last line, any certificate could read every topic that has no ACL.
     let own = format!("{OWN_LINES}allow.everyone.if.no.acl.found=true\n");
     fs::write(pis.file(1, BROKER_FILE), own).unwrap();
-    let log = pis.deploy("--packages 1", 0);
+    let log = pis.deploy("--packages 1 --open", 0);
     assert!(log.contains("pi-node13:9092,pi-node14:9092,pi-node15:9092"));
     assert_eq!(pis.on_each("cat /opt/zookeeper_data/myid"), ["1\n", "2\n", "3\n"]);
     create_topic(&pis, None);
     let plain = Producer::start(&pis, 1, None);
 
     // The upgrade is interrupted at its first restart.
-    let mut upgrade = pis.start_deploy("--packages 2");
+    let mut upgrade = pis.start_deploy("--packages 2 --open");
     follow(&mut upgrade, |log| log.contains(": restarting "));
     upgrade.signal(Signal::SIGTERM);
     assert!(!upgrade.wait().success());
     plain.wait_for_more();
 
     // The next run ends the upgrade, and leaves the producer its port.
+    pis.on_each("chmod 755 /opt/kafka_data /opt/zookeeper_data");
     let log = pis.deploy("--packages 2 --secure", 3);
+    assert_eq!(pis.on_each("stat -c %a /opt/kafka_data /opt/zookeeper_data"), ["750\n750\n"; 3]);
     assert!(log.contains("10.77.0.254 on port 9092"));
     assert_eq!(pis.on_each(VERSION), ["2"; 3]);
     assert_installed_programs_run(&pis);

@@ -210,7 +210,7 @@ fn each_run_restores_its_night_through_restores_and_a_full_disk() {
     let stick = Stick(pis.path("stick"));
     let mut owner =
         Owner { _stick: stick, pis, random, topics: Topics::new(), runs: BTreeMap::new() };
-    owner.deploy("").success();
+    owner.deploy("--open").success();
 
     for night in 0..NIGHTS {
         owner.pass_day();

@@ -126,7 +126,7 @@ fn page_doctor_and_notification_agree_in_ten_states() {
     let Some(pis) = Pis::boot() else { return };
     pis.pack();
     let inbox = Inbox::open();
-    pis.deploy(&format!("--packages 1 --notify <{}/topic>", inbox.url), 0);
+    pis.deploy(&format!("--packages 1 --open --notify <{}/topic>", inbox.url), 0);
     pis.on_each(&format!("systemctl stop {NOTIFIER}.timer {NOTIFIER}.service"));
     create_topic(&pis, None);
 
@@ -210,7 +210,7 @@ fn slips_are_refused_or_undone() {
         pis.deploy_line(&format!("pi-node13 --packages 1 --wait 30 {options}"), code)
     };
     let inbox = Inbox::open();
-    deploy(&format!("--notify {}/topic", inbox.url), 0);
+    deploy(&format!("--open --notify {}/topic", inbox.url), 0);
     assert!(inbox.bodies.try_recv().unwrap().starts_with("This is a test"));
     pis.on(
         0,

@@ -32,7 +32,8 @@ fn unfit_machines_are_refused_before_any_change() {
     let before = pis.on_each(FILES);
     // The date of Ubuntu 26.04 ignores the width of a field.
     pis.on(1, "printf '#!/bin/bash\\nexec /bin/date \"${@//%%3N/%%N}\"\\n' > /usr/local/bin/date; chmod +x /usr/local/bin/date");
-    let plan = pis.deploy("--packages 1 --secure --dry-run", 0);
+    let plan = pis.deploy("--packages 1 --dry-run", 0);
+    assert!(plan.contains("make or renew the certificates") && plan.contains("--open founds one"));
     assert!(plan.contains("write /opt/kafka/config/server.properties for broker 3"));
     assert!(plan.contains("pi-node13, pi-node14, pi-node15: its own name is 127.0.1.1"));
     assert_eq!(pis.on_each(FILES), before);
@@ -110,6 +111,7 @@ fn wrong_arguments_are_refused_before_any_connection() {
         ("deploy.sh", "a --secur", "unknown option --secur"),
         ("deploy.sh", "a --wait soon", "a number of seconds"),
         ("deploy.sh", "a --keys --secure", "--keys needs a value"),
+        ("deploy.sh", "a --open --secure", "contradict each other"),
         ("deploy.sh", "a --close-plaintext", "needs --secure"),
         ("deploy.sh", "a --add b", "two machines stop when either one fails"),
         ("deploy.sh", "a b --remove c", "at least three machines must remain"),

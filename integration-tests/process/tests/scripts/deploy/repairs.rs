@@ -92,7 +92,7 @@ listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.secu
 fn broker_is_asked_with_its_own_login_and_without_the_rights_of_root() {
     let Some(pis) = Pis::boot_some(1) else { return };
     pis.pack();
-    pis.deploy_line("pi-node13 --packages 1", 0);
+    pis.deploy_line("pi-node13 --packages 1 --open", 0);
     pis.on(0, &format!("echo password=geheim > /srv/login; echo '{LOGIN_LINES}' >> {BROKER_FILE}"));
     pis.deploy_line("pi-node13 --packages 1", 0);
 

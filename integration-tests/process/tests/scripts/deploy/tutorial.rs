@@ -12,7 +12,7 @@ use super::pis::Pis;
 fn scripts_of_the_tutorials_stop_and_start_the_units() {
     let Some(pis) = Pis::boot() else { return };
     pis.pack();
-    pis.deploy("--packages 1", 0);
+    pis.deploy("--packages 1 --open", 0);
     for (script, count) in [("cluster-stop.sh", "0\n"), ("cluster-start.sh", "2\n")] {
         let path = repo_root().join("integration-tests/scenarios/opt-with-ssh").join(script);
         for line in

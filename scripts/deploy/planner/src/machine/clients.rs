@@ -96,7 +96,7 @@ impl Host {
     fn list_refusals(&self, run_start_s: i64) -> Result<BTreeSet<String>, Failure> {
         let mut authorizer = Authorizer::default();
         for (resource, entries) in self
-            .with_session(async |client| acls::read_all(client).await.ok())
+            .with_identity(async |client| acls::read_all(client).await.ok())
             .ok_or(Failure::NoAcls)?
         {
             authorizer.acls.set(&resource, entries.ok_or(Failure::NoAcls)?);
@@ -130,7 +130,7 @@ impl Host {
     }
 
     pub(crate) fn remove_acls(&self, user: &str) -> Result<Vec<String>, Failure> {
-        let removed = self.with_session(async |client| {
+        let removed = self.with_identity(async |client| {
             let mut lines = Vec::new();
             for (resource, entries) in acls::read_all(client).await.ok()? {
                 if entries?.iter().any(|entry| entry.principal.as_str() == user) {

@@ -1,4 +1,4 @@
-//! Asks the machine's ZooKeeper server, whose local port needs no keys.
+//! Asks the machine's ZooKeeper server, whose local port needs no keys. Only protected znodes need the broker's certificate.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::{Host, MAX_FILE_BYTES};
 use crate::Failure;
 use crate::health::{Cluster, Partition};
 use crate::holdings::StoredSettings;
-use crate::settings::{Settings, is_wildcard};
+use crate::settings::{PROTECTED_ROOTS_KEY, Settings, is_wildcard};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -54,12 +54,29 @@ impl Host {
         let connect = join_host_port(&host, port) + self.kafka.server.settings.chroot();
         let mut config = ClientConfig::new(&connect, SESSION_TIMEOUT);
         apply_login_and_tls(&mut config, None).ok()?;
-        block_on(async {
-            let client = open_session(config).await.ok()??;
-            let result = timeout(READ_TIMEOUT, work(&client)).await;
-            let _ = timeout(ANSWER_TIMEOUT, client.close()).await;
-            result.ok()?
-        })?
+        run_session(config, work)
+    }
+
+    /// Runs requests that change Kafka's znodes, or read those with credentials.
+    pub(super) fn with_identity<T>(
+        &self,
+        work: impl AsyncFnOnce(&ZkClient) -> Option<T>,
+    ) -> Option<T> {
+        let broker = &self.kafka.server;
+        let is_protected = self.zookeeper.server.settings.get(PROTECTED_ROOTS_KEY).is_some();
+        if !is_protected || !broker.settings.has_certificate_for_zookeeper() {
+            return self.with_session(work);
+        }
+
+        let connect = broker.settings.get("zookeeper.connect")?;
+        let mut config = ClientConfig::new(connect, SESSION_TIMEOUT);
+        apply_login_and_tls(&mut config, Some(&broker.layout.config)).ok()?;
+
+        // Each machine has its own subject, so an ACL for this one would lock the other brokers out.
+        if !broker.settings.has("zookeeper.set.acl", "true") {
+            config.acls = None;
+        }
+        run_session(config, work)
     }
 
     /// Returns a line `BROKER TOPIC-PARTITION` for each replica.
@@ -74,7 +91,7 @@ impl Host {
     }
 
     pub(super) fn read_stored_settings(&self) -> Option<StoredSettings> {
-        self.with_session(async |client| {
+        self.with_identity(async |client| {
             let mut brokers = read_configs(client, "/config/brokers").await?;
 
             // A broker ignores a stored value of a key that only its file can set.
@@ -102,6 +119,18 @@ impl Host {
             Some(cluster)
         })
     }
+}
+
+fn run_session<T>(
+    config: ClientConfig,
+    work: impl AsyncFnOnce(&ZkClient) -> Option<T>,
+) -> Option<T> {
+    block_on(async {
+        let client = open_session(config).await.ok()??;
+        let result = timeout(READ_TIMEOUT, work(&client)).await;
+        let _ = timeout(ANSWER_TIMEOUT, client.close()).await;
+        result.ok()?
+    })?
 }
 
 pub(super) fn block_on<T>(work: impl Future<Output = T>) -> Option<T> {

@@ -12,7 +12,7 @@ use super::security::{REVOCATIONS_KEY, STAGES, Stage, read_stage};
 use super::{Edit, Step};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{SERVICES, Service};
-use crate::settings::{Settings, is_loopback, is_wildcard};
+use crate::settings::{PROTECTED_ROOTS_KEY, Settings, is_loopback, is_wildcard};
 
 /// Keys with the data and the address of a ZooKeeper server, whose table this program does not have.
 const ZOOKEEPER_PLACES: [&str; 5] =
@@ -24,8 +24,9 @@ const AUTHORIZER_KEYS: [&str; 2] = ["super.users", "allow.everyone.if.no.acl.fou
 /// Keys that `--secure` writes, and that the user may change.
 const OPEN_KEYS: [&str; 2] = ["super.users", "ssl.enabledProtocols"];
 
-/// Keys that `--secure` does not write, and on whose values it relies.
-const GUARDING_KEYS: [&str; 11] = [
+/// Keys that `--secure` does not always write, and on whose values it relies.
+const GUARDING_KEYS: [&str; 12] = [
+    PROTECTED_ROOTS_KEY,
     REVOCATIONS_KEY,
     "allow.everyone.if.no.acl.found",
     "listener.security.protocol.map",

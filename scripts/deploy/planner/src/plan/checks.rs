@@ -8,7 +8,7 @@ use super::{Problems, members};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Goal, Listener, Machine, Part, Runs, SERVICES, StoppedServer};
 use crate::health::START_EMPTY_KEY;
-use crate::settings::is_loopback;
+use crate::settings::{PROTECTED_ROOTS_KEY, is_loopback};
 
 const MAX_CLOCK_DIFFERENCE_MS: i64 = 10_000;
 const NOTED_CLOCK_DIFFERENCE_MS: i64 = 1000;
@@ -31,6 +31,7 @@ pub(super) fn refuse_nodes(machines: &[Machine]) -> Result<(), Problems> {
 
 impl Layout<'_> {
     pub(super) fn check(&mut self) {
+        self.check_open();
         if self.options.goal == Goal::Uninstall {
             return self.check_uninstall();
         }
@@ -257,6 +258,7 @@ impl Layout<'_> {
         }
 
         self.notes.push("This founds a new cluster. To replace a card, name all machines of its cluster instead.".into());
+        self.note_access();
         self.note_kept_topics();
         if !self.options.is_new_cluster {
             self.check_former_cluster();
@@ -542,6 +544,11 @@ impl Layout<'_> {
             }
         }
 
+        if self.all().any(|n| self.settings(n, ZooKeeper).get(PROTECTED_ROOTS_KEY).is_some()) {
+            self.notes.push(format!(
+                "Apache's ZooKeeper ignores {PROTECTED_ROOTS_KEY}, so each user of these machines can change Kafka's znodes."
+            ));
+        }
         if self.uses_revocations() {
             self.notes.push("Apache's brokers accept the certificates of removed clients. These clients still have no ACLs.".into());
         }

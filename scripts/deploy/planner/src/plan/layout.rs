@@ -30,15 +30,17 @@ pub(super) struct Layout<'a> {
     pub notes: Vec<String>,
 }
 
+pub(super) fn find_first_member(machines: &[Machine]) -> Option<usize> {
+    machines.iter().position(|one| one.part == Part::Stays && one.facts.zookeeper.data.is_some())
+}
+
 impl<'a> Layout<'a> {
     pub(super) fn read(machines: &'a [Machine], options: &'a Options) -> Self {
-        let has_znodes =
-            |one: &Machine| one.part == Part::Stays && one.facts.zookeeper.data.is_some();
         let mut staying = machines.iter().filter(|one| one.part == Part::Stays);
         let mut layout = Self {
             machines,
             options,
-            first_member: machines.iter().position(has_znodes),
+            first_member: find_first_member(machines),
             cluster: staying.find_map(|one| one.facts.cluster.as_ref()),
             lists: vec![None; machines.len()],
             members: Members::new(),

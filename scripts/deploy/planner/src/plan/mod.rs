@@ -7,6 +7,7 @@
 //! - A ZooKeeper server that has lost its znodes starts only next to a quorum that has them.
 //! - A broker without data gets no setting that would delete records which the others keep.
 //! - The stages of TLS on the machines differ by at most one.
+//! - ZooKeeper protects Kafka's znodes only while all brokers reach it with a certificate.
 //! - A restore writes only to machines without data, and a backup only notes its time on them.
 
 mod adoption;
@@ -80,6 +81,8 @@ pub(crate) enum Step {
     /// Lets the start and stop scripts of another installation call those of the package.
     ForwardScripts(Vec<String>),
     CopyKeys(Keys),
+    /// Takes all rights on the data folders away from other users.
+    CloseFolders,
     Configure(Edit),
     /// Edits the files and restarts ZooKeeper. No interruption separates the two.
     SetMembers(Edit),
@@ -200,6 +203,7 @@ fn prepare(machines: &[Machine], options: &Options) -> Result<Preparation, Probl
         restore::refuse_unfinished(machines)?;
         if options.goal == Goal::Run {
             preparation.reset_clones()?;
+            preparation.secure_new_cluster();
         }
     }
     Ok(preparation)

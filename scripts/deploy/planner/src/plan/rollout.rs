@@ -1,13 +1,14 @@
 //! Orders the steps. `Rollout` tracks the state that the machines have after the steps so far.
 
 mod removal;
+mod securing;
 
 use proto::kafka::listener::{split_listener, split_listeners};
 
 use super::layout::Layout;
 use super::members::{self, Members};
 use super::new_files::REPLICA_KEYS;
-use super::security::{REVOCATIONS_KEY, STAGES, Stage, Trust, principal};
+use super::security::{Stage, principal};
 use super::{Edit, Keys, Step, Timeout};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Goal, Machine, Part, Runs, SERVICES, Server, Service};
@@ -88,7 +89,9 @@ impl Rollout<'_> {
             self.rotate_authority();
         }
         if layout.options.is_secure {
+            self.close_folders();
             self.move_to_tls();
+            self.protect_znodes();
         }
 
         if let Some(client) = &layout.options.removed_client {
@@ -625,53 +628,5 @@ impl Rollout<'_> {
             }
         });
         self.push(0, Step::Replicate);
-    }
-
-    /// Each phase works with the one before. The restarts end the connections that former certificates have opened.
-    fn rotate_authority(&mut self) {
-        let drops = self.layout.options.drops_authority;
-        let phases = [
-            (
-                Keys::Trust,
-                "Trusting the new authority too",
-                self.layout.least_trust() == Trust::Missing,
-            ),
-            (Keys::Certificate, "Using the new certificates", drops),
-            (Keys::All, "Trusting only the new authority", drops),
-        ];
-
-        for (keys, heading, _) in phases.into_iter().filter(|(.., is_due)| *is_due) {
-            self.begin(heading);
-            for n in self.present() {
-                self.settle();
-                self.wait_for_repairs(n);
-                self.push(n, Step::CopyKeys(keys));
-                self.restart(n, SERVICES.to_vec());
-            }
-        }
-    }
-
-    fn move_to_tls(&mut self) {
-        let layout = self.layout;
-        for (stage, title) in STAGES.into_iter().filter(|(stage, _)| *stage > layout.first_stage())
-        {
-            if stage == Stage::Closed && !layout.options.closes_plaintext {
-                self.heading = None;
-                self.settle();
-                self.push(0, Step::CheckClients);
-            }
-            let heading = format!("TLS, stage {} of 3: {title}", stage as u8);
-            self.roll(&heading, |n, service, settings| layout.secure(n, service, stage, settings));
-        }
-    }
-
-    fn remove_client(&mut self, client: &str) {
-        self.begin(&format!("Removing the client {client}"));
-        self.push(0, Step::RemoveAcls(principal(client)));
-        // Only a new connection is checked against the list.
-        self.present().into_iter().for_each(|n| self.server(n, Kafka).is_stale = true);
-        self.roll_brokers("Closing its connections", |settings| {
-            settings.set(REVOCATIONS_KEY, Kafka.tls_file("revoked.pem"))
-        });
     }
 }

@@ -2,10 +2,11 @@
 
 use proto::kafka::listener::protocol_of;
 
-use super::layout::Layout;
+use super::Preparation;
+use super::layout::{Layout, find_first_member};
 use crate::facts::Service::{Kafka, ZooKeeper};
 use crate::facts::{Part, SERVICES, Service};
-use crate::settings::{Settings, is_loopback, join_address};
+use crate::settings::{PROTECTED_ROOTS_KEY, Settings, is_loopback, join_address};
 
 pub(super) const REVOCATIONS_KEY: &str = "ssl.crl.location";
 
@@ -17,7 +18,7 @@ pub(super) enum Stage {
     Accepts,
     /// The servers connect to each other with TLS.
     Uses,
-    /// The ports without TLS are closed, and ACLs are enforced.
+    /// The ports without TLS are closed, ACLs are enforced, and Kafka's znodes are protected.
     Closed,
 }
 
@@ -126,6 +127,16 @@ fn set_stores(prefix: &str, settings: &mut Settings) {
     }
 }
 
+impl Preparation {
+    /// Secures a new cluster unless the user has chosen an open one. An older script has no option for that choice.
+    pub(super) fn secure_new_cluster(&mut self) {
+        let is_new = find_first_member(&self.machines).is_none();
+        if is_new && self.options.knows_safe_defaults && !self.options.is_open {
+            self.options.is_secure = true;
+        }
+    }
+}
+
 impl Layout<'_> {
     pub(super) fn stage(&self, n: usize, service: Service) -> Stage {
         read_stage(service, self.settings(n, service)).unwrap_or(Stage::Plain)
@@ -192,6 +203,36 @@ impl Layout<'_> {
         }
     }
 
+    /// Returns a machine whose secured broker has no certificate for ZooKeeper. The stages give one to any other broker.
+    fn find_anonymous_broker(&self) -> Option<usize> {
+        self.remaining().into_iter().find(|n| {
+            self.stage(*n, Kafka) == Stage::Closed
+                && !self.settings(*n, Kafka).has_certificate_for_zookeeper()
+        })
+    }
+
+    /// Adds the brokers' chroot to the protected ones, unless that would lock a broker out. All brokers must be past
+    /// [`Stage::Accepts`].
+    pub(super) fn protect_znodes(&self, zookeeper: &mut Settings) {
+        if self.find_anonymous_broker().is_some() {
+            return;
+        }
+
+        let broker = self.donors(Kafka).first().copied().unwrap_or(0);
+        let root = match self.settings(broker, Kafka).chroot() {
+            "" => "/",
+            chroot => chroot,
+        };
+
+        // The user may have listed the chroots of further clusters.
+        let roots = match zookeeper.get(PROTECTED_ROOTS_KEY) {
+            Some(roots) if roots.split(',').any(|listed| listed.trim() == root) => return,
+            Some(roots) => format!("{roots},{root}"),
+            None => root.to_owned(),
+        };
+        zookeeper.set(PROTECTED_ROOTS_KEY, roots);
+    }
+
     /// Raises the settings to a stage, unless they have reached it.
     pub(super) fn secure(&self, n: usize, service: Service, stage: Stage, settings: &mut Settings) {
         let former = settings.clone();
@@ -200,7 +241,11 @@ impl Layout<'_> {
             return;
         };
         if service == ZooKeeper {
-            return secure_zookeeper(stage, settings);
+            secure_zookeeper(stage, settings);
+            if stage == Stage::Closed {
+                self.protect_znodes(settings);
+            }
+            return;
         }
 
         let (host, port) = former.plain_listener().unwrap_or(("", "9092"));
@@ -259,12 +304,32 @@ impl Layout<'_> {
         }
     }
 
+    pub(super) fn check_open(&mut self) {
+        let secured = self.servers().find(|(n, service)| self.stage(*n, *service) != Stage::Plain);
+        let Some((n, service)) = secured.filter(|_| self.options.is_open) else { return };
+
+        let config = &self.server(n, service).layout.config;
+        self.refuse(n, format!(
+            "{config} is that of a secured cluster, and --open does not turn TLS and ACLs off. Leave out --open"
+        ));
+    }
+
+    pub(super) fn note_access(&mut self) {
+        if self.options.is_secure {
+            self.notes.push("The cluster gets TLS and ACLs, so each client needs a certificate. --open founds one without them.".into());
+        }
+    }
+
     pub(super) fn check_security(&mut self) {
         let own = self.servers().find_map(|(n, service)| {
             let key = read_stage(service, self.settings(n, service)).err()?;
             Some((n, format!("{} has {key}", self.server(n, service).layout.config)))
         });
         match own {
+            Some((n, own)) if self.options.is_secure && self.first_member.is_none() => self.refuse(n, format!(
+                "{own}, so deploy.sh cannot secure this new cluster. Remove that line. To use only your own lines, \
+                 run this with --open, and without --secure"
+            )),
             Some((n, own)) if self.options.is_secure => self.refuse(n, format!(
                 "{own}, which --secure does not change. Follow docs/reference/tls.md and docs/reference/acls.md, or leave out --secure"
             )),
@@ -284,6 +349,14 @@ impl Layout<'_> {
             if let Some(id) = ids.find(|id| !self.broker_ids.contains(&Some(**id))) {
                 self.problems.push(format!("broker {id} runs on another machine, so --secure would cut it off. Follow docs/reference/tls.md"));
             }
+        }
+
+        if let Some(n) = self.find_anonymous_broker().filter(|_| self.options.is_secure) {
+            self.notes.push(format!(
+                "{}: its broker shows no certificate to ZooKeeper, so this run does not set {PROTECTED_ROOTS_KEY}. \
+                 See \"The broker\" in docs/reference/tls.md.",
+                self.name(n)
+            ));
         }
 
         let is_stuck = |n: usize| {

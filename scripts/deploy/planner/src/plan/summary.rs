@@ -54,6 +54,7 @@ pub(crate) fn name_action(step: &Step, machine: &Machine) -> Option<String> {
             format!("let the start and stop scripts in {} call ours", folders.join(" and "))
         }
         Step::CopyKeys(_) => "copy the certificates".into(),
+        Step::CloseFolders => "close the data folders to other users".into(),
         Step::Configure(_) => "write the settings".into(),
         Step::SetMembers(_) => "change ZooKeeper's members".into(),
         Step::Start(service) => format!("start {service}"),

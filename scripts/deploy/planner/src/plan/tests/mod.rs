@@ -1,5 +1,6 @@
 //! Tables of states, each with its refusal or its steps.
 
+mod access;
 mod migrated;
 mod model;
 mod one_command;
@@ -115,6 +116,7 @@ const REFUSALS: &[(&str, Event)] = &[
     ("use --secure --new-authority", |world, options| {
         (world.authority, options.is_secure) = ("<new>".into(), true)
     }),
+    ("Leave out --open", |_, options| options.is_open = true),
     ("is a super user", |_, options| options.removed_client = Some("client".into())),
     ("fewer brokers would remain", |world, _| world.named[2].1 = Part::Leaves),
     ("lists the cluster server.1=pi0", |world, _| {

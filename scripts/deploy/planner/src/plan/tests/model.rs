@@ -9,7 +9,7 @@ use crate::facts::{
 use crate::health::{Cluster, Partition, Repairs};
 use crate::plan::security::{Stage, principal, read_stage};
 use crate::plan::{Edit, Keys, Problems, Step, Timeout, members, plan};
-use crate::settings::Settings;
+use crate::settings::{PROTECTED_ROOTS_KEY, Settings};
 
 pub(super) const MACHINE_COUNT: usize = 7;
 const BACKUP_ID: &str = "backup";
@@ -459,6 +459,11 @@ impl World {
         assert!(
             stages.last().zip(stages.first()).is_none_or(|(high, low)| high - low <= 1),
             "{stages:?}"
+        );
+        let is_protected = running(ZooKeeper).any(|pi| pi.started[0].has(PROTECTED_ROOTS_KEY, "/"));
+        assert!(
+            !is_protected || running(Kafka).all(|pi| pi.started[1].has_certificate_for_zookeeper()),
+            "ZooKeeper locks a broker out"
         );
         for pi in running(Kafka).filter(|pi| pi.started[1].has("listeners", "SSL://:9093")) {
             let knows = |other: &Pi| {

@@ -126,7 +126,7 @@ struct Reader {
     /// The records of the topic `ledger`, and those that the last backup has.
     ledger: String,
     saved_ledger: String,
-    /// The output of the migration.
+    /// The output of the migration, and later that of the command that has secured the cluster.
     notes: String,
 }
 
@@ -352,7 +352,12 @@ impl Reader {
         if self.origin == Origin::OptWithSsh {
             let cure =
                 self.notes.split('"').find(|part| part.ends_with(&format!("/{stranded_topic}")));
-            self.pis.on(0, cure.unwrap());
+            let cure = cure.unwrap().to_owned();
+            if cure.starts_with("scripts/") {
+                self.type_in(cure);
+            } else {
+                self.pis.on(0, &cure);
+            }
         }
 
         self.run_owners_script("start", &["kafka"]);
@@ -452,7 +457,10 @@ fn run_guide(origin: Origin, java: Option<Java>, is_chosen: impl Fn(&Block) -> b
         blocks[0].commands += " --secure";
     }
     for block in blocks.iter().filter(|block| !block.is_left_out && is_chosen(block)) {
-        reader.run(block);
+        let output = reader.run(block);
+        if block.commands == blocks[0].commands {
+            reader.notes = output;
+        }
 
         // All cards are new by now. The later pages expect a doctor without errors, so the topic of broker 0 goes here.
         if block.commands.contains("deploy.sh --restore") {

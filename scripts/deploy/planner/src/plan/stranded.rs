@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use broker_common::names::OFFSETS_TOPIC;
+use proto::escape::shell_word;
 use proto_runtime::format::text::format_first_names;
 
 use super::Step;
 use super::layout::Layout;
-use crate::facts::Service::Kafka;
+use super::security::Stage;
+use crate::facts::Service::{Kafka, ZooKeeper};
 
 impl Layout<'_> {
     /// Returns the absent brokers that share a partition with a broker of the cluster, and so have been a part of it.
@@ -44,16 +46,30 @@ impl Layout<'_> {
                 note += " See \"Partitions of a former broker\" in docs/reference/deploy.md.";
             } else {
                 note += &format!(
-                    " If it is gone for good, you can give the topic up: stop all brokers, \
-                     run \"zkCli.sh -server localhost:{} deleteall {}/brokers/topics/{topic}\" on {}, and start them again.",
-                    self.machines[0].facts.zookeeper.settings.client_port(self.server_ids[0]),
-                    self.settings(0, Kafka).chroot().trim_end_matches('/'),
-                    self.name(0)
+                    " If it is gone for good, you can give the topic up: stop all brokers, run {}, and start them again.",
+                    self.describe_deletion(topic)
                 );
             }
             notes.push(note);
         }
         notes
+    }
+
+    /// Returns the command that deletes a topic's znodes, and its place. A secured cluster obeys only the administrator.
+    fn describe_deletion(&self, topic: &str) -> String {
+        let name = self.name(0);
+        let chroot = self.settings(0, Kafka).chroot().trim_end_matches('/');
+        let deletion = format!("deleteall {chroot}/brokers/topics/{topic}");
+        if self.options.is_secure || self.stage(0, ZooKeeper) != Stage::Plain {
+            let file = format!("{}/client/zookeeper.cfg", self.options.keys);
+            return format!(
+                "\"scripts/zkCli.sh -server {name}:2281 -client-configuration {} {deletion}\" in your clone",
+                shell_word(&file)
+            );
+        }
+
+        let port = self.settings(0, ZooKeeper).client_port(self.server_ids[0]);
+        format!("\"zkCli.sh -server localhost:{port} {deletion}\" on {name}")
     }
 
     /// Warns of a broker's restart while a dead machine still has replicas.

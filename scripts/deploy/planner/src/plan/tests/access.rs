@@ -66,10 +66,12 @@ fn interrupted_founding_ends_secured_unless_the_user_has_chosen() {
 #[test]
 fn open_cluster_stays_open() {
     let mut world = blank_world();
-    for option in ["--open", "--open", ""] {
+    finish(&mut world, "--open");
+    world.create_topic();
+    for option in ["--open", ""] {
+        world.replace_card(1);
         finish(&mut world, option);
         assert_access(&world, Stage::Plain, None);
-        world.replace_card(1);
     }
 
     world.named.push((3, Part::Joins));

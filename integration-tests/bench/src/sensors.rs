@@ -40,6 +40,8 @@ const INTERVAL: Duration = Duration::from_millis(1000 / SENSORS as u64);
 
 const JVM_WARM_UP_SECONDS: u64 = 150;
 const OUR_WARM_UP_SECONDS: u64 = 10;
+/// Our journal grows during its first 4,096 syncs, and writes each block twice until then. That is no daily cost.
+const WARM_UP_RECORDS: u64 = 4500;
 /// A broker writes its first checkpoints after 30 s.
 const MIN_UPTIME: Duration = Duration::from_secs(40);
 /// The writes of windows of 105 s differ by 15 %, and our broker replaces a checkpoint only every ten minutes.
@@ -207,6 +209,9 @@ impl<'a> Site<'a> {
 
     /// Runs the load without its pauses.
     fn warm_up(&mut self, time: Duration) -> Result<()> {
+        // A loop gets a sync for each record.
+        self.sensors[0].produce(RECORD_BYTES, 1, Until::Count(WARM_UP_RECORDS))?;
+
         let start = Instant::now();
         while start.elapsed() < time {
             for sensor in &mut self.sensors {

@@ -179,7 +179,7 @@ pub(super) fn check(
 
     if served.contains(&Mechanism::OauthBearer) {
         check_validator_class(settings, name)?;
-        check_capitals_of_oauth(settings, name)?;
+        check_prefix_of_oauth(settings, name)?;
     }
 
     if is_for_brokers {
@@ -219,23 +219,34 @@ fn check_validator_class(settings: &Settings, listener: &str) -> Result<(), Conf
     Ok(())
 }
 
-/// Refuses a key of OAuth that only its capitals keep from a listener which then accepts unsigned tokens.
-fn check_capitals_of_oauth(settings: &Settings, listener: &str) -> Result<(), ConfigError> {
-    let handler = lookup(settings, listener, Mechanism::OauthBearer, SERVER_HANDLER);
+/// Refuses the URL of a provider's keys if its prefix keeps it from all listeners, and this one would accept unsigned tokens.
+fn check_prefix_of_oauth(settings: &Settings, listener: &str) -> Result<(), ConfigError> {
+    const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
+
+    let mechanism = Mechanism::OauthBearer;
+    let handler = lookup(settings, listener, mechanism, SERVER_HANDLER);
     if handler.is_some_and(|(_, class)| !class.is_empty()) {
         return Ok(());
     }
 
-    let prefix = key_of_listener(listener, "");
+    let listeners = settings.text("listeners").map_or("", |(text, _)| text);
+    let names = listeners.split(',').filter_map(|entry| entry.split(':').next()).map(trim);
+    let effective: Vec<_> = names
+        .flat_map(|name| [key_of_listener(name, URL), key_of_mechanism(name, mechanism, URL)])
+        .collect();
     let is_miswritten = |name: &&str| {
-        let small = name.to_lowercase();
-        small != *name && small.starts_with(&prefix) && small.ends_with(".jwks.endpoint.url")
+        let has_effect = *name == URL || effective.iter().any(|key| key == name);
+        !has_effect && name.to_lowercase().ends_with(URL)
     };
     let Some(name) = settings.names().into_iter().find(is_miswritten) else {
         return Ok(());
     };
-    let problem = "a key with capitals has no effect, so the listener would accept unsigned tokens: write each of its \
-                   keys in small letters";
+
+    let prefix = key_of_mechanism(listener, mechanism, "");
+    let problem = format!(
+        "no listener reads this key, so {listener} would accept unsigned tokens: write each of its keys in small letters, \
+         and begin it with {prefix}"
+    );
     Err(settings.invalid_value_error(name, problem))
 }
 

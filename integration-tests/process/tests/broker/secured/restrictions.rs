@@ -297,6 +297,8 @@ fn oauth_listener_starts_only_with_the_checks_that_its_keys_ask_for() {
         ("sasl.oauthbearer.expected.issuer=lab".to_owned(), HANDLER),
         (format!("{jaas} oauth.jwks.endpoint.uri=\"http://localhost/keys\";"), HANDLER),
         (format!("listener.name.SASL_PLAINTEXT.{URL}"), "small letters"),
+        (format!("listener.name.sasl_ssl.oauthbearer.{URL}"), "no listener reads this key"),
+        (format!("oauthbearer.{URL}"), "no listener reads this key"),
         (format!("{signed}\n{CLASS}=org.example.Own\n{own}{default}"), "cannot be loaded"),
         (format!("{signed}\n{unverified}.issuer=false"), "expected.issuer"),
         (format!("{signed}\n{unverified}.audience=false"), "expected.audience"),

@@ -50,6 +50,12 @@ fn write(path: &Path, text: &str, access: Access<'_>) -> Result<(), FileError> {
     files::replace(path, &files::unfinished_path(path), text.as_bytes(), access).map_err(failed)
 }
 
+/// As [`create_folder`], with the folder's name in the error.
+pub(super) fn create_data_folder(folder: &Path) -> Result<(), FileError> {
+    let failed = |error| FileError { path: folder.to_owned(), action: "created", error };
+    create_folder(folder).map_err(failed)
+}
+
 /// Creates a data folder and the folders above it, so that they outlast a power cut.
 pub fn create_folder(folder: &Path) -> io::Result<()> {
     let folder = std::path::absolute(folder)?;

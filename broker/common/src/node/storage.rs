@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use proto::kafka::Uuid;
 use proto_status::tool::sample;
 
+use super::files::create_data_folder;
 use super::{FileError, QUORUM_FOLDER, quorum_dir, read_if_exists, write_private, write_public};
 use crate::config::node::{BOOTSTRAP_SERVERS, InitialVoters, Node, VOTERS};
 use crate::config::{ConfigError, KafkaConfig};
@@ -194,6 +195,8 @@ impl Format {
         if self.users.is_empty() && !file.exists() {
             return Ok(());
         }
+
+        create_data_folder(&node.metadata_dir)?;
         write_private(&file, &serde_json::json!(self.users).to_string())
     }
 }

@@ -155,34 +155,52 @@ fn log_in(client: &mut ClientConfig) -> Result<(), JaasLoginError> {
 }
 
 /// Gives a tool's session its login, and the TLS of the file that `--zk-tls-config-file` names. What a tool with a user
-/// writes is protected, as `zookeeper.set.acl` does it.
+/// writes is protected, as `zookeeper.set.acl` does it. With a broker's own file, that key decides for its certificate, because
+/// each broker may have another subject.
 pub fn apply_login_and_tls(
     client: &mut ClientConfig,
     tls_file: Option<&str>,
 ) -> Result<(), ProtectionError> {
     log_in(client)?;
-    let mut has_certificate = false;
-    if let Some(settings) = read_tool_tls(tls_file)? {
-        has_certificate = settings.key_store.is_some();
+    let layers = read_tool_layers(tls_file)?;
+    let mut protects_with_certificate = false;
+    if let Some(settings) = read_tool_tls(tls_file, &layers)? {
+        protects_with_certificate = settings.key_store.is_some() && !is_of_open_broker(&layers);
         let connector = new_connector(settings)?;
         client.tls = Some(Arc::new(connector));
     }
-    if client.has_login() || has_certificate {
+    if client.has_login() || protects_with_certificate {
         client.acls = Some(acl_for_path);
     }
     Ok(())
 }
 
-/// The keys of TLS in a file with a broker's names for them, and in Java properties. Others are ignored, as by Apache's tools.
+/// Whether the last layer is the file of a broker that gives its znodes no ACLs.
+fn is_of_open_broker(layers: &[Properties]) -> bool {
+    layers.last().is_some_and(|file| {
+        let sets_acls =
+            file.trimmed_value("zookeeper.set.acl").is_some_and(|text| is_word(text, "true"));
+        file.value("zookeeper.connect").is_some() && !sets_acls
+    })
+}
+
+/// Returns the Java properties, and then the file that outranks them.
 #[allow(clippy::disallowed_methods, reason = "reads the file that the user names")]
-fn read_tool_tls(file: Option<&str>) -> Result<Option<Settings>, ProtectionError> {
+fn read_tool_layers(file: Option<&str>) -> Result<Vec<Properties>, ProtectionError> {
     let mut layers = zookeeper_properties::read_layers(file.map(|_| true))?;
     if let Some(file) = file {
         let text = std::fs::read(file)
             .map_err(|error| ProtectionError::UnreadableFile { file: file.to_owned(), error })?;
         layers.push(Properties::parse(file, &text)?);
     }
+    Ok(layers)
+}
 
+/// The keys of TLS with a broker's names for them. Others are ignored, as by Apache's tools.
+fn read_tool_tls(
+    file: Option<&str>,
+    layers: &[Properties],
+) -> Result<Option<Settings>, ProtectionError> {
     if layers.is_empty() {
         return Ok(None);
     }

@@ -10,7 +10,7 @@ use broker_common::security::{
     AclEntry, AclFilter, Operation, PatternType, Permission, Principal, Resource, ResourceType,
     acl_warning,
 };
-use broker_common::zk::protection::apply_login_and_tls;
+use broker_common::zk::protection::{acl_for_path, apply_login_and_tls};
 use kafka_record_tools::errors;
 use kafka_record_tools::errors::Failure;
 use kafka_record_tools::shared::controllers::{self, Controllers, NEEDS_BROKER};
@@ -113,6 +113,8 @@ async fn execute(options: &Options, asks_controllers: bool) -> Result<(), Failur
     };
     if !reserves_znodes {
         config.acls = None;
+    } else if config.tls.is_some() {
+        config.acls = Some(acl_for_path);
     }
 
     let refusal = "Timed out waiting for connection while in state: CONNECTING";

@@ -176,10 +176,26 @@ fn broker_reaches_zookeeper_with_tls() {
         run(tool, b"").success();
     }
 
+    // A broker's file decides about the ACLs of a tool's znodes.
+    let own_file = std::fs::read_to_string(dir.path().join("kafka/server.properties")).unwrap();
+    for sets_acl in [true, false] {
+        let file = dir.path().join("tool.properties");
+        std::fs::write(&file, format!("{own_file}zookeeper.set.acl={sets_acl}\n")).unwrap();
+        let line = format!(
+            "kafka-configs --zookeeper {connect} --alter --entity-type clients --entity-name {sets_acl} \
+             --add-config producer_byte_rate=1000 --zk-tls-config-file"
+        );
+        let mut tool = Command::new(binary("kafka-tools"));
+        tool.args(line.split(' ')).arg(file);
+        run(tool, b"").success();
+    }
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.unwrap().block_on(async {
         let plain = ClientConfig::new(&server.connect_string(), Duration::from_secs(30));
         let (plain, _events) = ZkClient::connect(plain).unwrap();
+        assert!(plain.set_data("/config/clients/true", None, -1).await.is_err());
+        assert!(plain.set_data("/config/clients/false", None, -1).await.is_ok());
         let (acl, _) = plain.get_acl("/brokers/topics/topic").await.unwrap();
         let own = acl.iter().any(|acl| acl.scheme == "x509" && acl.id == "CN=broker");
         assert!(own, "{acl:?}");

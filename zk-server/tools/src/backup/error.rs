@@ -101,7 +101,8 @@ fn explain_request(error: &ClientError) -> String {
             " Raising a counter needs the rights c and d. Log in with --auth-file, or add --skip-counters."
         }
         Some(ErrorCode::NoAuth) => {
-            " Log in with --auth-file or --client-configuration as a user that the ACLs allow."
+            " Log in with --auth-file or --client-configuration as a user that the ACLs allow. In a secured cluster of \
+             deploy.sh, run this in your clone with --server HOST:2281 --client-configuration keys/client/zookeeper.cfg."
         }
         Some(ErrorCode::Unimplemented) => " TTL znodes need extendedTypesEnabled=true.",
         _ => "",

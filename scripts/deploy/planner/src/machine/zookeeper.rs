@@ -71,11 +71,6 @@ impl Host {
         let connect = broker.settings.get("zookeeper.connect")?;
         let mut config = ClientConfig::new(connect, SESSION_TIMEOUT);
         apply_login_and_tls(&mut config, Some(&broker.layout.config)).ok()?;
-
-        // Each machine has its own subject, so an ACL for this one would lock the other brokers out.
-        if !broker.settings.has("zookeeper.set.acl", "true") {
-            config.acls = None;
-        }
         run_session(config, work)
     }
 

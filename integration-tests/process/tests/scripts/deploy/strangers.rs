@@ -147,6 +147,9 @@ pub(super) fn assert_strangers_get_nothing(pis: &Pis, keys: &str) {
 
     let pages = run_as_nobody(pis, &format!("{{ {PRINT_PAGES}; }} | tr -cd '[:print:]'")).success();
     assert!(pages.contains("salaries") && pages.contains("\"command\""), "{pages}");
+    let shed = "curl -s -H 'Authorization: digest eve:own' -d '{\"percentage\":100}' localhost:8080/commands/shed_connections";
+    assert!(run_as_nobody(pis, shed).success().contains("Not authorized"));
+
     let mut printed = pages;
     for command in COMMANDS {
         let done = run_as_nobody(pis, &format!("set -f; {command}"));

@@ -151,7 +151,7 @@ async fn answer(mut request: Request, admin: &AdminState, endpoint: &Endpoint) -
             snapshots::restore(&mut request, admin, &ids).await
         }
         Run::ShedConnections if request.method == Method::POST => {
-            shed::shed_connections(&mut request, admin).await
+            shed::shed_connections(&mut request, admin, &ids).await
         }
         // Java answers these with status 500 and where it failed.
         run if run.is_posted() => {

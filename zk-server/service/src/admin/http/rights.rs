@@ -73,6 +73,11 @@ pub(super) fn check_restore(server: &Server, ids: &[Identity]) -> Result<(), Ref
     if ignores_acls || is_open(server.database().tree()) { Ok(()) } else { Err(PROTECTED_ZNODE) }
 }
 
+/// Checks that a client with these identities may close the connections of others, which may be Kafka's brokers.
+pub(super) fn check_shedding(server: &Server, ids: &[Identity]) -> Result<(), Refused> {
+    if server.settings().kafka_roots.restricts(ids) { Err(NO_IDENTITY) } else { Ok(()) }
+}
+
 /// Whether `world` has all rights on each znode outside `/zookeeper`. The table of ACLs counts its uses, so only that subtree is
 /// visited.
 fn is_open(tree: &DataTree) -> bool {

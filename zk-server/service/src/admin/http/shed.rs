@@ -7,15 +7,25 @@ use proto_status::http::{Request, Response};
 use serde_json::{Value, json};
 
 use super::commands::to_body;
-use super::json_response;
+use super::{json_response, refusal_response, rights};
 use crate::admin::AdminState;
+use crate::auth::Identity;
 
 const NAME: &str = "shed_connections";
 
 /// Bytes that a request may have: its one field takes twenty.
 const MAX_REQUEST_BYTES: usize = 4096;
 
-pub(super) async fn shed_connections(request: &mut Request, admin: &AdminState) -> Response {
+pub(super) async fn shed_connections(
+    request: &mut Request,
+    admin: &AdminState,
+    ids: &[Identity],
+) -> Response {
+    let checked = admin.core.with_server(|server| rights::check_shedding(server, ids));
+    if let Err(refused) = checked.unwrap_or(Err(rights::NOT_SERVING)) {
+        return refusal_response(NAME, request, &refused);
+    }
+
     let percentage = match read_percentage(request).await {
         Ok(percentage) => percentage,
         Err(why) => return json_response(400, NAME, to_body(json!({ "error": why }))),

@@ -106,6 +106,9 @@ pub(crate) struct Server {
     pub layout: ServerLayout,
     /// False if the file is missing, or is the unchanged sample of the package.
     pub has_file: bool,
+    /// True if `deploy.sh` has started this server before, and it still has a file.
+    #[serde(default)]
+    pub was_started: bool,
     pub settings: Settings,
     /// The content of `myid`, or the `broker.id` in `meta.properties`.
     pub stored_id: Option<i64>,

@@ -177,10 +177,12 @@ impl Found {
             server.layout.config,
             sum("md5sum")?
         ));
+        let started = read_record(service, "started")?;
+        server.was_started = server.has_file && started.is_some();
+
         let Some(process) = &self.process else { return Ok(()) };
         let checksum = sum("sha256sum")?;
-        let is_changed =
-            read_record(service, "started")?.is_some_and(|started| !started.starts_with(&checksum));
+        let is_changed = started.is_some_and(|started| !started.starts_with(&checksum));
         let program = service.pick("/opt/zookeeper/lib/zk-server", "/opt/kafka/libs/broker");
 
         // The user may have restarted the server with a wrong line, and then restored the file.

@@ -5,7 +5,7 @@ use proto::kafka::listener::protocol_of;
 use super::Preparation;
 use super::layout::{Layout, find_first_member};
 use crate::facts::Service::{Kafka, ZooKeeper};
-use crate::facts::{Part, SERVICES, Service};
+use crate::facts::{Machine, Part, SERVICES, Service};
 use crate::settings::{PROTECTED_ROOTS_KEY, Settings, is_loopback, join_address};
 
 pub(super) const REVOCATIONS_KEY: &str = "ssl.crl.location";
@@ -130,7 +130,14 @@ fn set_stores(prefix: &str, settings: &mut Settings) {
 impl Preparation {
     /// Secures a new cluster unless the user has chosen an open one. An older script has no option for that choice.
     pub(super) fn secure_new_cluster(&mut self) {
-        let is_new = find_first_member(&self.machines).is_none();
+        // A cluster whose data the user has removed keeps its files, and its clients keep their settings.
+        let was_open = |machine: &Machine| {
+            let broker = &machine.facts.kafka;
+            broker.was_started && read_stage(Kafka, &broker.settings) == Ok(Stage::Plain)
+        };
+        let is_rebuilt = !self.options.is_new_cluster && self.machines.iter().any(was_open);
+
+        let is_new = find_first_member(&self.machines).is_none() && !is_rebuilt;
         if is_new && self.options.knows_safe_defaults && !self.options.is_open {
             self.options.is_secure = true;
         }

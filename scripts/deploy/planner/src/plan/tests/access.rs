@@ -86,6 +86,21 @@ fn open_cluster_stays_open() {
 }
 
 #[test]
+fn open_cluster_that_is_rebuilt_with_its_files_stays_open() {
+    let mut machines = blank_world().machines();
+    let makes_keys = |machines: &[_], options| {
+        let steps = plan(machines, &options).unwrap().steps;
+        steps.iter().any(|(_, step)| matches!(step, Step::CopyKeys(_)))
+    };
+    assert!(makes_keys(&machines, command("")));
+
+    machines[0].facts.kafka.was_started = true;
+    assert!(!makes_keys(&machines, command("")));
+    assert!(makes_keys(&machines, command("--secure")));
+    assert!(makes_keys(&machines, Options { is_new_cluster: true, ..command("") }));
+}
+
+#[test]
 fn own_listeners_of_a_new_cluster_need_a_choice() {
     let mut world = blank_world();
     world.write(0, Kafka, "listeners", "PLAINTEXT://:9092,OTHER://:9094");

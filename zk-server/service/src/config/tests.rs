@@ -421,7 +421,7 @@ fn unknown_keys_become_properties() {
 
 #[test]
 fn unknown_key_on_security_gets_a_warning() {
-    let names = "ssl.future.limit ssl.client.future ssl.server.future ssl.quorum.future.limit metricsProvider.ssl.future \
+    let names = "ssl ssl.future.limit ssl.client.future ssl.server.future ssl.quorum.future.limit metricsProvider.ssl.future \
         sasl.future.limit kerberos.future quorum.auth.future enforce.auth.future X509AuthenticationProvider.future";
     for name in names.split(' ') {
         let option = format!("-Dzookeeper.{name}=x");
@@ -562,7 +562,7 @@ fn a_misspelt_key_is_warned_about() {
         assert!(warnings[0].message.starts_with("zoo.cfg, line 3: "), "{warnings:?}");
         assert!(warnings[0].message.contains(&part), "{warnings:?}");
     }
-    for line in ["my.own.property=1", "ssl=1", "abc=1"] {
+    for line in ["my.own.property=1", "abc=1"] {
         assert_eq!(with(line).unwrap().warnings, []);
     }
     let error = config_of("datadir=/data", "", None).unwrap_err();

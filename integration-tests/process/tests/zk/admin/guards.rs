@@ -150,7 +150,7 @@ fn znode_that_is_protected_during_the_upload_stops_a_restore() {
 fn snapshot_and_restore_need_an_identity_with_protected_roots() {
     let side = Side::ours(&["kafka.protectedRoots=/kafka", "skipACL=yes", &super_line()]);
     for login in ["digest any:word", "ip"] {
-        assert_eq!(statuses(&side, "localhost", login), [403, 403, 400], "{login}");
+        assert_eq!(statuses(&side, "localhost", login), [403; 3], "{login}");
     }
     assert!(is_admitted(&side, "localhost", "digest super:secret"));
 }

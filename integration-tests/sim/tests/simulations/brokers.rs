@@ -309,6 +309,14 @@ fn retry_of_a_compacted_tombstone_is_an_expected_failure() {
     assert!(failure.what.contains("a producer is told that a batch is missing"), "{failure}");
 }
 
+/// A batch loses its answer, and later ones follow it. The leader loses power, and compaction removes the batch before its retry.
+#[test]
+fn retry_of_a_batch_that_compaction_has_removed_is_an_expected_failure() {
+    let failure = World::new(Plan::random(1_799_567_002_711)).run().expect_err("a known limit");
+    assert_eq!(failure.property, "ClientsContinue", "{failure}");
+    assert!(failure.what.contains("a producer is told that a batch is missing"), "{failure}");
+}
+
 /// Every event of a run, as it is printed, in other processes.
 #[test]
 fn the_same_seed_is_the_same_run_to_the_byte() {

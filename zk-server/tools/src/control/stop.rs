@@ -1,6 +1,7 @@
 //! `zkServer.sh stop`: ends the server of the pid file, and waits for its end.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -86,7 +87,7 @@ fn stop_unrecorded(instance: &Instance<'_>, has_ended_start: bool) -> ExitCode {
         return ExitCode::SUCCESS;
     }
 
-    let other = server.map(|server| server.pid);
+    let other = server.as_ref().map(|server| server.pid);
     if let Some(pid) = other
         && let Some(unit) = unit_of_main_process(pid)
     {
@@ -94,8 +95,16 @@ fn stop_unrecorded(instance: &Instance<'_>, has_ended_start: bool) -> ExitCode {
         return fail(FAILED, &reason);
     }
 
+    // The pid file of another user's server is in a folder that only that user can enter.
+    let recorded = fs::read_to_string(instance.pid_file);
+    if recorded.as_ref().is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+        && let Some(server) = &server
+    {
+        return stop_process(instance, server);
+    }
+
     let file = instance.pid_file.display();
-    match fs::read_to_string(instance.pid_file) {
+    match recorded {
         Ok(pid) => {
             instance.remove_pid_file();
             out!("no zookeeper to stop (process {} of {file} has ended)", pid.trim());

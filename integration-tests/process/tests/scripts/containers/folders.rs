@@ -33,6 +33,11 @@ fn data_of_root_and_of_bitnami_is_taken_over() {
         servers[0].exec(&create, "").success();
         stop_all(servers);
         give(&data, &format!("{former}:0"));
+
+        // The servers of other images let all users read their files.
+        let mut chmod = Command::new("chmod");
+        chmod.args(["-R", "o+rX"]).arg(&data);
+        run(chmod, b"").success();
     }
     let mut servers = start_healthy(&engine, &[server]);
     // Each container has had a new anonymous volume at /datalog.

@@ -86,6 +86,12 @@ impl ThreadSlot {
         });
     }
 
+    /// Runs work on the calling thread, and lets it start the timers and tasks of that thread.
+    pub fn run_within<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _entered = self.runtime.enter();
+        work()
+    }
+
     /// Runs work that may block, next to that thread.
     pub fn spawn_blocking(self, work: impl FnOnce() + Send + 'static) {
         let runtime = self.runtime.clone();

@@ -17,7 +17,7 @@ use broker_common::config::KafkaConfig;
 use broker_common::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
 use broker_storage::partition::follower::LeaderFeatures;
-use broker_storage::shard::{MAX_GATHERED_BYTES, Partition, ShardGone, Shards};
+use broker_storage::shard::{MAX_GATHERED_BYTES, Partition, RunBy, ShardGone, Shards};
 use proto::kafka::messages::fetch::{FetchRequest, FetchResponse, ReplicaState};
 use proto::kafka::messages::list_offsets::ListOffsetsRequest;
 use proto::kafka::messages::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
@@ -49,17 +49,6 @@ const FIRST_EPOCH_CHECK_VERSION: i16 = 12;
 const IGNORES_DIVERGING_OFFSET: i16 = 13;
 /// From this version of Fetch on a follower names its broker's registration.
 const FIRST_BROKER_EPOCH_VERSION: i16 = 15;
-
-/// More partitions than this are left to the shards' threads, which work at the same time.
-const MAX_INLINE_PARTITIONS: usize = 8;
-
-/// The threads that may do the work on a partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum RunBy {
-    Shard,
-    /// The caller's too, while the shard is idle. Only for a caller that may wait for the disk.
-    ShardOrCaller,
-}
 
 /// Questions of a fetcher to its broker.
 pub trait Peers: Send + Sync {
@@ -584,45 +573,27 @@ impl Fetcher {
 
         let now_ms = now_ms();
         let run = move |hosted: &mut Partition, (epoch, work)| apply(hosted, epoch, work, now_ms);
-        let is_inline = self.run_by == RunBy::ShardOrCaller && works.len() <= MAX_INLINE_PARTITIONS;
-        let mut items = Vec::new();
-        let mut steps = Vec::new();
-        let mut unsynced = Vec::new();
-
+        let mut items = Vec::with_capacity(works.len());
+        let mut steps = Vec::with_capacity(works.len());
         for (partition, work) in works {
             let Some(epoch) = self.followers.leader_epoch(&partition) else { continue };
-            let step = Step::from_work(&work);
-            let item = (epoch, work);
-            // Nothing overtakes work that is left to a shard.
-            let tried = if is_inline && items.is_empty() {
-                self.shards.try_run_on(&partition, item, run)
-            } else {
-                Err(item)
-            };
-            match tried {
-                Ok(Ok(done)) if done.needs_sync => unsynced.push((partition, step, done)),
-                Ok(done) => self.followers.on_step_done(partition, step, done, Instant::now()),
-                Err(item) => {
-                    steps.push((partition.clone(), step));
-                    items.push((partition, item));
-                }
-            }
+            steps.push((partition.clone(), Step::from_work(&work)));
+            items.push((partition, (epoch, work)));
         }
 
-        if !items.is_empty() {
-            let done = self.shards.run_on_each(items, run).await?;
-            let now = Instant::now();
-            for ((partition, step), done) in steps.into_iter().zip(done) {
-                match done {
-                    Ok(done) if done.needs_sync => unsynced.push((partition, step, done)),
-                    done => self.followers.on_step_done(partition, step, done, now),
-                }
+        let done = self.shards.run_by(self.run_by, items, run).await?;
+        let now = Instant::now();
+        let mut unsynced = Vec::new();
+        for ((partition, step), done) in steps.into_iter().zip(done) {
+            match done {
+                Ok(done) if done.needs_sync => unsynced.push((partition, step, done)),
+                done => self.followers.on_step_done(partition, step, done, now),
             }
         }
 
         if !unsynced.is_empty() {
             let names = unsynced.iter().map(|(partition, ..)| partition.clone()).collect();
-            let synced = self.shards.sync(names, sync_delay).await?;
+            let synced = self.shards.sync(self.run_by, names, sync_delay).await?;
             let now = Instant::now();
             for ((partition, step, done), synced) in unsynced.into_iter().zip(synced) {
                 self.followers.on_step_done(partition, step, synced.map(|()| done), now);

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use broker_common::ids::{BrokerId, LeaderEpoch};
 use broker_common::names::TopicPartition;
-use broker_storage::shard::Shards;
+use broker_storage::shard::{RunBy, Shards};
 use broker_storage::threads::{Purpose, ThreadSlot, Threads};
 use proto::kafka::Uuid;
 use proto_runtime::sync::Mutex;
@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
-use super::fetcher::{Fetcher, Identity, Order, Peers, Report, RunBy};
+use super::fetcher::{Fetcher, Identity, Order, Peers, Report};
 
 /// A partition that is to be fetched.
 #[derive(Debug, Clone, PartialEq, Eq)]

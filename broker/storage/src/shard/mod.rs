@@ -5,9 +5,10 @@
 //!
 //! Hops. A produce is one message to the shard and one answer back. A fetch is one message to each shard that has a
 //! partition to read, and none for idle partitions. The append that completes a waiting fetch delivers its records.
-//! A follower gets the appends of a [`Burst`] in one answer.
+//! A follower gets the appends of a [`Burst`] in one answer, and they share a sync.
 //! Records that need a check take a further message, once the fetch knows that it will send them.
-//! A fetch at the end of its logs, a follower's fetch of the last appends, and a follower's append need no hop while the shard is idle.
+//! A fetch at the end of its logs, a follower's fetch of the last appends, a follower's append, and the result of a tail's sync
+//! need no hop while the shard is idle.
 //! Queues are bounded: a slow disk makes only the callers of its shard wait. Reads of what is not in
 //! memory make only their own caller wait.
 //!
@@ -57,6 +58,7 @@ pub use disk::folders::StoredLog;
 pub use manager::{LogDir, LogInDir, LogManager, MoveRefused};
 pub use partition::{InSync, Partition, Role};
 pub use serve::budget::Budget;
+pub use serve::each_partition::RunBy;
 pub use serve::shards::{CoordinatorAppend, FullQueue, PendingAppend, Shards, Submitted};
 pub use shared::burst::Burst;
 pub use shared::clock_watch::{ClockNote, ClockWatch};

@@ -130,6 +130,12 @@ pub struct FlushTicket {
     pub(in crate::log) resume_point: Option<Arc<PendingPoint>>,
 }
 
+impl FlushTicket {
+    pub(crate) fn is_tail(&self) -> bool {
+        self.is_tail
+    }
+}
+
 impl Log {
     /// Returns the flush jobs of rolled segments.
     pub fn take_flush_jobs(&mut self) -> Vec<FlushJob> {

@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 
 use crate::log::{FlushTicket, LogError};
 use crate::shard::partition::Partition;
+use crate::shard::serve::each_partition::RunBy;
 use crate::shard::serve::shards::Shards;
 use crate::shard::shared::requests::{ShardGone, not_here_error};
 use crate::shard::shared::sync_queue::{SyncQueue, SyncTask};
@@ -36,6 +37,7 @@ impl Shards {
     /// Makes the records of these logs durable, and returns a result for each. The syncs begin after `delay` at the latest.
     pub async fn sync(
         &self,
+        run_by: RunBy,
         partitions: Vec<TopicPartition>,
         delay: Duration,
     ) -> Result<Vec<Result<(), LogError>>, ShardGone> {
@@ -45,7 +47,7 @@ impl Shards {
             let queue = hosted.sync_queue().cloned().ok_or_else(|| not_here_error(&hosted.name))?;
             Ok(hosted.sync_job()?.map(|job| (queue, job)))
         };
-        let planned = self.run_on_each(items, plan).await?;
+        let planned = self.run_by(run_by, items, plan).await?;
 
         let mut results = Vec::with_capacity(planned.len());
         let mut tasks = Vec::new();
@@ -72,7 +74,7 @@ impl Shards {
             ended.push((partition, answer.await.map_err(|_| ShardGone)?));
         }
 
-        let reported = self.run_on_each(ended, |hosted, (ticket, result)| {
+        let reported = self.run_by(run_by, ended, |hosted, (ticket, result)| {
             hosted.log.on_flush_done(ticket, result, now_ms())?;
             hosted.raise_high_watermark();
             Ok(())
@@ -102,7 +104,10 @@ impl Shards {
 
         // The sync has a task of its own, so that its log learns of a failure even after the wait has ended.
         let shards = self.clone();
-        let sync = tokio::spawn(async move { shards.sync(partitions, Duration::ZERO).await });
+        let sync =
+            tokio::spawn(
+                async move { shards.sync(RunBy::Shard, partitions, Duration::ZERO).await },
+            );
         let _ = tokio::time::timeout(MAX_VISIBILITY_WAIT, sync).await;
         Ok(())
     }

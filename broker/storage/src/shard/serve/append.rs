@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::commit_wait::WaitingRequest;
+use super::flushes::queue_due_sync;
 use super::state::{Worker, finish_operation};
 use crate::log::{AppendInfo, LogError, Offsets};
 use crate::shard::partition::waiters::Waiter;
@@ -102,13 +103,22 @@ impl Worker {
         let mut appends = std::mem::take(&mut self.unwritten.appends);
         self.unwritten.bytes = 0;
 
+        // The shares end only after the waiting fetches have these records.
+        if let [only] = &mut self.unwritten.bursts[..] {
+            self.written_burst = only.take();
+        }
+        // The syncs of several partitions must not begin with the first of them.
+        let has_one_write = matches!(&appends[..], [only] if only.items.len() == 1);
+        let sync_burst =
+            self.written_burst.clone().or_else(|| (!has_one_write).then(Burst::default));
+
         for staged in appends.drain(..) {
             let request_id = self.waiting_appends.next_id();
             let needs_all = staged.commit_within.is_some();
             let each = staged.items.into_iter().zip(staged.results).enumerate();
             let done = each.map(|(at, (item, (result, took)))| {
                 let waiter = Waiter { request_id, item: at, needs_all };
-                self.finish_append(&item, result, took, waiter, now)
+                self.finish_append(&item, result, took, waiter, sync_burst.as_ref(), now)
             });
 
             // the records' memory is free before the connection gets the result
@@ -124,10 +134,7 @@ impl Worker {
         // The empty vector keeps its capacity for the next appends.
         self.unwritten.appends = appends;
 
-        // The shares end only after the waiting fetches have these records.
-        if let [only] = &mut self.unwritten.bursts[..] {
-            self.written_burst = only.take();
-        }
+        drop(sync_burst);
         self.wake_waiters();
         self.written_burst = None;
         self.unwritten.bursts.clear();
@@ -140,6 +147,7 @@ impl Worker {
         result: Result<AppendInfo, LogError>,
         took: Duration,
         waiter: Waiter,
+        burst: Option<&Burst>,
         now: i64,
     ) -> Appended {
         let Some(partition) = self.partitions.get_mut(&item.partition) else {
@@ -159,6 +167,7 @@ impl Worker {
         }
 
         let appended = partition.append_result(result, took, waiter);
+        queue_due_sync(partition, &self.own, burst);
         finish_operation(partition, &self.flusher, &self.own, &self.events, &mut self.to_wake);
         appended
     }

@@ -9,14 +9,15 @@ use hashbrown::HashMap;
 use proto::records::Origin;
 use tokio::sync::oneshot;
 
-use crate::log::{FlushJob, FlushTicket, LoadOptions, Log, LogError, LogSummary, WriteBack};
+use super::flushes::FlushTask;
+use crate::log::{FlushTicket, LoadOptions, Log, LogError, LogSummary, WriteBack};
 use crate::shard::partition::Partition;
 use crate::shard::shared::burst::Burst;
 use crate::shard::shared::requests::{
     AppendItem, AppendReply, LogCheckpoint, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries,
 };
 use crate::shard::shared::subscription::{PendingShard, StandingRead};
-use crate::shard::shared::sync_queue::{SyncTask, Urgency};
+use crate::shard::shared::sync_queue::Urgency;
 use crate::threads::ThreadSlot;
 
 /// Task for one partition, run on its shard's thread; gets an error if the partition is not
@@ -115,25 +116,4 @@ pub(in crate::shard) enum Command {
 pub(in crate::shard) enum DiskTask {
     Flush(Box<FlushTask>),
     WriteBack(WriteBack),
-}
-
-pub(in crate::shard) struct FlushTask {
-    pub(in crate::shard) partition: TopicPartition,
-    pub(in crate::shard) job: FlushJob,
-    /// the shard to report to
-    pub(in crate::shard) shard: tokio::sync::mpsc::WeakSender<Command>,
-}
-
-impl FlushTask {
-    /// Returns the task in the form that reports its own result to the shard.
-    pub(in crate::shard) fn into_sync_task(self) -> SyncTask {
-        let Self { partition, job, shard } = self;
-        let done = move |ticket, result| {
-            // A shard that has ended has flushed by itself.
-            if let Some(shard) = shard.upgrade() {
-                let _ = shard.blocking_send(Command::Flushed { partition, ticket, result });
-            }
-        };
-        SyncTask { job, done: Box::new(done) }
-    }
 }

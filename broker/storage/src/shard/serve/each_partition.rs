@@ -12,6 +12,17 @@ use crate::shard::shared::requests::{ShardGone, not_here_error};
 /// Partitions that a shard looks at before it serves other commands again.
 const MAX_INSPECTED_PARTITIONS: usize = 128;
 
+/// More partitions than this are left to the shards' threads, which work at the same time.
+const MAX_INLINE_PARTITIONS: usize = 8;
+
+/// The threads that may do the work on a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RunBy {
+    Shard,
+    /// The caller's too, while the shard is idle. Only for a caller that may wait for the disk.
+    ShardOrCaller,
+}
+
 impl Shards {
     /// Looks at each partition. The answers are in their order, with `None` for one that has no log here.
     pub async fn inspect_each<T: Send + 'static>(
@@ -80,18 +91,36 @@ impl Shards {
         Ok(results)
     }
 
-    /// Does `work` to a partition on the caller's thread, which may have to wait for the disk. Returns `item` if the shard is busy.
-    pub fn try_run_on<I, T>(
+    /// As [`Self::run_on_each`]. If `run_by` allows it, the caller's thread does the work on a few partitions until it finds a
+    /// busy shard.
+    pub async fn run_by<I: Send + 'static, T: Send + 'static>(
         &self,
-        partition: &TopicPartition,
-        item: I,
-        work: impl FnOnce(&mut Partition, I) -> Result<T, LogError>,
-    ) -> Result<Result<T, LogError>, I> {
-        self.try_run(self.shard_index(partition), item, |worker, item| {
-            let result = worker.run_work(partition, |hosted| work(hosted?, item));
-            worker.wake_waiters();
-            Ok(result)
-        })
+        run_by: RunBy,
+        items: Vec<(TopicPartition, I)>,
+        work: impl Fn(&mut Partition, I) -> Result<T, LogError> + Copy + Send + 'static,
+    ) -> Result<Vec<Result<T, LogError>>, ShardGone> {
+        if run_by == RunBy::Shard || items.len() > MAX_INLINE_PARTITIONS {
+            return self.run_on_each(items, work).await;
+        }
+
+        let mut results = Vec::with_capacity(items.len());
+        let mut items = items.into_iter();
+        while let Some((partition, item)) = items.next() {
+            let tried = self.try_run(self.shard_index(&partition), item, |worker, item| {
+                let result = worker.run_work(&partition, |hosted| work(hosted?, item));
+                worker.wake_waiters();
+                Ok(result)
+            });
+            match tried {
+                Ok(result) => results.push(result),
+                Err(item) => {
+                    // Nothing overtakes work that is left to a shard.
+                    let rest = [(partition, item)].into_iter().chain(&mut items).collect();
+                    results.extend(self.run_on_each(rest, work).await?);
+                }
+            }
+        }
+        Ok(results)
     }
 
     /// As [`Self::run_on_each`], for `work` that uses no file and changes nothing that a fetch sees. The caller's thread does

@@ -12,8 +12,9 @@ use proto_runtime::sync::Mutex;
 use tokio::sync::mpsc;
 
 use super::append::StagedAppends;
-use super::command::{Command, DiskTask, FlushTask};
+use super::command::{Command, DiskTask};
 use super::commit_wait::{FinishedAppend, WaitingAppends};
+use super::flushes::{FlushTask, WeakShard, queue_due_sync};
 use crate::log::{Log, LogError, NotCached};
 use crate::shard::partition::Partition;
 use crate::shard::shared::burst::Burst;
@@ -47,7 +48,7 @@ pub(in crate::shard) struct Worker {
     /// While the waiting fetches get the records of a write, this is the burst that all of them belong to.
     pub(in crate::shard) written_burst: Option<Burst>,
     pub(in crate::shard) flusher: std_mpsc::Sender<DiskTask>,
-    pub(in crate::shard) own: mpsc::WeakSender<Command>,
+    pub(in crate::shard) own: WeakShard,
     pub(in crate::shard) events: std_mpsc::Sender<Event>,
     pub(in crate::shard) context: Arc<ShardContext>,
     pub(in crate::shard) flush_times: Arc<Latency>,
@@ -82,7 +83,7 @@ impl Worker {
             unwritten: StagedAppends::default(),
             written_burst: None,
             flusher,
-            own,
+            own: WeakShard { queue: own, inline: InlineAccess(Weak::new()) },
             events,
             context,
         }
@@ -97,7 +98,7 @@ impl Worker {
     /// Loads `cold` on another thread, and then queues the command again. Appends and reads of data in memory continue
     /// meanwhile.
     pub(in crate::shard) fn load_first(&self, cold: Vec<NotCached>, again: Command) {
-        let own = self.own.clone();
+        let own = self.own.queue.clone();
         let seat = self.seat.clone();
         // a simulator's shard has no thread, and reads by itself
         let Some(seat) = seat else { return };
@@ -187,7 +188,7 @@ pub(in crate::shard) fn send_files_to_delete(log: &mut Log, events: &std_mpsc::S
 pub(in crate::shard) fn finish_operation(
     hosted: &mut Partition,
     flusher: &std_mpsc::Sender<DiskTask>,
-    own: &mpsc::WeakSender<Command>,
+    own: &WeakShard,
     events: &std_mpsc::Sender<Event>,
     to_wake: &mut Vec<TopicPartition>,
 ) {
@@ -197,18 +198,16 @@ pub(in crate::shard) fn finish_operation(
     hosted.publish_damage();
 
     let mut unawaited = hosted.log.take_flush_jobs();
-    let awaited = hosted.sync_due();
-    let to_task = |job| FlushTask { partition: hosted.name.clone(), job, shard: own.clone() };
-    if let Some(job) = awaited {
-        match hosted.sync_queue() {
-            Some(queue) => queue.submit(to_task(job).into_sync_task(), hosted.urgency()),
-            // A simulator runs all jobs itself.
-            None => unawaited.push(job),
-        }
+    if hosted.sync_queue().is_some() {
+        queue_due_sync(hosted, own, None);
+    } else {
+        // A simulator runs all jobs itself.
+        unawaited.extend(hosted.sync_due());
     }
 
     for job in unawaited {
-        if flusher.send(DiskTask::Flush(Box::new(to_task(job)))).is_err() {
+        let task = FlushTask { partition: hosted.name.clone(), job, shard: own.clone() };
+        if flusher.send(DiskTask::Flush(Box::new(task))).is_err() {
             tracing::error!(
                 "[{}] the flusher is gone; a rolled segment is flushed on close",
                 hosted.name

@@ -26,6 +26,9 @@ pub const MAX_GATHERED_BYTES: usize = 32 << 10;
 /// A queue is idle after this many intervals without a sync. Steady traffic never leaves such a pause.
 const IDLE_INTERVALS: u32 = 2;
 
+/// A sync waits this long for the end of a burst whose shard has stalled.
+pub(in crate::shard) const MAX_BURST_WAIT: Duration = Duration::from_millis(20);
+
 /// Whether records may wait for the next tick.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Urgency {
@@ -69,6 +72,8 @@ struct Waiting {
     /// Each of these has a caller that waits for it, or is the only flush of its log.
     others: Vec<SyncTask>,
     has_deletion: bool,
+    /// A tail waits only for the end of its burst.
+    is_held: bool,
     due: Option<Instant>,
     /// The start of the last sync.
     taken_at: Option<Instant>,
@@ -112,6 +117,23 @@ impl SyncQueue {
 
     /// Queues the sync of a leader. It replaces an earlier tail of the same segment, whose result is then not reported.
     pub(in crate::shard) fn submit(&self, task: SyncTask, urgency: Urgency) {
+        self.submit_tail(task, urgency, Duration::ZERO);
+    }
+
+    /// As [`Self::submit`], but a tail waits for [`Self::release`].
+    pub(super) fn submit_held(&self, task: SyncTask, urgency: Urgency) {
+        self.submit_tail(task, urgency, MAX_BURST_WAIT);
+    }
+
+    /// Begins a round if a tail is held.
+    pub(super) fn release(&self) {
+        let is_held = self.waiting.lock().is_held;
+        if is_held {
+            self.wake();
+        }
+    }
+
+    fn submit_tail(&self, task: SyncTask, urgency: Urgency, max_hold: Duration) {
         let now = Instant::now();
         let Some((token, bytes)) = task.job.tail_size() else {
             return self.submit_all([task], now);
@@ -125,8 +147,9 @@ impl SyncQueue {
         let may_wait = urgency == Urgency::Unhurried
             && !self.interval.is_zero()
             && waiting.tail_bytes < MAX_GATHERED_BYTES as u64;
-        let due = if may_wait { now + until_tick(self.interval, now_ms()) } else { now };
-        let is_earlier = waiting.advance_due(due);
+        let delay = if may_wait { until_tick(self.interval, now_ms()) } else { max_hold };
+        waiting.is_held |= !may_wait && !max_hold.is_zero();
+        let is_earlier = waiting.advance_due(now + delay);
         drop(waiting);
         if is_earlier {
             self.due_changed.notify_one();
@@ -186,7 +209,7 @@ impl SyncQueue {
 }
 
 /// The queues of all log directories. A simulated shard has none.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(in crate::shard) struct SyncQueues(pub(in crate::shard) Vec<Arc<SyncQueue>>);
 
 impl SyncQueues {
@@ -212,8 +235,8 @@ impl SyncQueues {
     }
 }
 
-impl std::fmt::Debug for SyncQueues {
+impl std::fmt::Debug for SyncQueue {
     fn fmt(&self, out: &mut std::fmt::Formatter) -> std::fmt::Result {
-        out.debug_list().entries(self.0.iter().map(|queue| &queue.log_dir)).finish()
+        self.log_dir.fmt(out)
     }
 }

@@ -1,9 +1,10 @@
-//! A follower's waiting fetch, and the appends of a burst.
+//! A follower's waiting fetch, the leader's sync, and the appends of a burst.
 
 use std::pin::pin;
 use std::task::{Context, Waker};
 
 use super::*;
+use crate::shard::shared::sync_queue::MAX_BURST_WAIT;
 
 const FOR_EVER: Duration = Duration::from_hours(1);
 
@@ -35,14 +36,29 @@ fn is_waiting(fetch: std::pin::Pin<&mut impl Future>) -> bool {
 
 /// Appends one batch, and waits until it is written.
 async fn write(shards: &Shards, partition: i32, burst: Option<&Burst>) {
+    drop(submit(shards, partition, None, burst).wait().await.unwrap());
+}
+
+fn submit(
+    shards: &Shards,
+    partition: i32,
+    commit_within: Option<Duration>,
+    burst: Option<&Burst>,
+) -> PendingAppend {
     let item = AppendItem {
         partition: tp(partition),
         records: records(b"a"),
         checked: None,
         provided: AppendCondition::Nothing,
     };
-    match shards.submit_append(vec![item], Origin::Client, None, burst.cloned(), Urgency::Hurried) {
-        Ok(Submitted::Queued(append)) => drop(append.wait().await.unwrap()),
+    match shards.submit_append(
+        vec![item],
+        Origin::Client,
+        commit_within,
+        burst.cloned(),
+        Urgency::Hurried,
+    ) {
+        Ok(Submitted::Queued(append)) => append,
         _ => panic!("no room"),
     }
 }
@@ -99,5 +115,25 @@ fn burst_that_stalls_holds_a_fetch_only_for_its_time() {
         let stalled = Burst::default();
         write(shards, 0, Some(&stalled)).await;
         assert_eq!(fetch.await, [1, 0]);
+    });
+}
+
+#[test]
+fn burst_that_stalls_holds_a_sync_only_for_its_time() {
+    let dir = tempfile::tempdir().unwrap();
+    let dirs = LogDirs::open(&[dir.path().to_owned()]).unwrap();
+    let settings = LogManagerSettings { syncs_first: true, ..Default::default() };
+    let manager = LogManager::start(dirs, &settings, |_| LogConfig::default()).unwrap();
+    run(async {
+        lead(&manager, 0).await;
+
+        // A log's first sync is no tail, and is not held.
+        let stalled = Burst::default();
+        for burst in [None, Some(&stalled)] {
+            let begun = std::time::Instant::now();
+            let appended = submit(manager.shards(), 0, Some(FOR_EVER), burst).wait().await.unwrap();
+            assert_eq!(appended[0].uncommitted, None);
+            assert!(burst.is_none() || begun.elapsed() >= MAX_BURST_WAIT);
+        }
     });
 }

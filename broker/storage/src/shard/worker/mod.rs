@@ -14,13 +14,10 @@ use tokio::sync::oneshot;
 use super::partition::{Partition, Role};
 use super::serve::command::Command;
 use super::serve::state::{MAX_CHECKED_BYTES, Worker, finish_operation, send_files_to_delete};
-use super::shared::events::Event;
 use super::shared::requests::{
     LogCheckpoint, OffsetQuery, OffsetsFound, ReadItem, ReadResults, Tries, not_here_error,
 };
-use crate::log::{
-    Disk, FlushTicket, LoadOptions, Log, LogError, NotCached, RetentionReport, open_log,
-};
+use crate::log::{Disk, LoadOptions, Log, LogError, NotCached, RetentionReport, open_log};
 use closing::close_each;
 
 /// The results, unless something has to be read first.
@@ -97,25 +94,6 @@ impl Worker {
         if self.partitions.len() < self.partitions.capacity() / 8 {
             self.partitions.shrink_to(self.partitions.len() * 2);
         }
-    }
-
-    /// Applies the result of a background flush.
-    fn on_flushed(
-        &mut self,
-        partition: &TopicPartition,
-        ticket: FlushTicket,
-        result: std::io::Result<()>,
-    ) {
-        let Some(hosted) = self.partitions.get_mut(partition) else { return };
-
-        let sole_isr_epoch = hosted.log.sole_isr_epoch();
-        // The log itself remembers a failure and reports it.
-        let _ = hosted.log.on_flush_done(ticket, result, now_ms());
-        if hosted.log.sole_isr_epoch() != sole_isr_epoch {
-            let _ = self.events.send(Event::SoleIsrFlushed);
-        }
-        hosted.on_sync_ended();
-        finish_operation(hosted, &self.flusher, &self.own, &self.events, &mut self.to_wake);
     }
 
     /// Stops all appends to the logs of a failed directory.

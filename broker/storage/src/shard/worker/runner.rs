@@ -28,7 +28,10 @@ pub(in crate::shard) fn start(
     seat: ThreadSlot,
 ) -> InlineAccess {
     worker.seat = Some(seat.clone());
-    let worker = Arc::new(Mutex::new(Some(worker)));
+    let worker = Arc::new_cyclic(|shared| {
+        worker.own.inline = InlineAccess(shared.clone());
+        Mutex::new(Some(worker))
+    });
     let access = InlineAccess(Arc::downgrade(&worker));
     let runner = Runner { worker, inbox, batch: Vec::with_capacity(DRAIN) };
     runner.spawn(seat);

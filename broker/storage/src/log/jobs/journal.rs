@@ -6,28 +6,31 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use crate::log::files::file::{self, UnsyncedFile};
+use crate::log::files::file;
 use crate::log::files::journal::format::{Entry, Group};
 use crate::log::files::journal::replay::remove_journal;
-use crate::log::files::journal::ring::{Checkpoint, Ring};
+use crate::log::files::journal::ring::{Checkpoint, JournaledSegment, Ring};
 use crate::log::partition_log::flush::FlushJob;
 use crate::log::partition_log::tail::Tail;
 use crate::mutants::{self, Mutant};
 
 /// From this size on, a sync of the segment writes less than the journal does. Batches of nearly 64 KiB are above it.
-const MAX_TAIL_BYTES: u64 = 48 << 10;
+const MAX_LONE_TAIL_BYTES: u64 = 48 << 10;
+
+/// Several tails would need a sync each, so the journal takes larger ones. From this size on, their second write takes longer.
+const MAX_SHARED_TAIL_BYTES: u64 = 256 << 10;
 
 /// The journal of one log directory. Its file is created for the first tail.
 #[derive(Debug)]
 pub(crate) struct Journal {
     log_dir: PathBuf,
+    /// The size of the ring on a disk with enough free space.
+    max_bytes: u64,
     /// The ring's number of blocks, if it is not to follow the free space.
     capacity: Option<u64>,
     ring: Option<Ring>,
     /// The segments that the next checkpoint has to sync, by the tokens of their notes.
-    segments: BTreeMap<u64, UnsyncedFile>,
-    /// The end of each of those segments' last tail. A tail begins where its log has last seen a sync, so tails overlap.
-    ends: BTreeMap<u64, u64>,
+    segments: BTreeMap<u64, JournaledSegment>,
     /// The file has copies of deleted records. It takes no further tail, and is removed after a last checkpoint.
     is_draining: bool,
     /// The error of a write or a sync. The content of the disk is unknown after it, so each later tail fails too.
@@ -43,13 +46,13 @@ struct Batch {
 }
 
 impl Journal {
-    pub(crate) fn new(log_dir: &Path) -> Self {
+    pub(crate) fn new(log_dir: &Path, max_bytes: u64) -> Self {
         Self {
             log_dir: log_dir.to_owned(),
+            max_bytes,
             capacity: None,
             ring: None,
             segments: BTreeMap::new(),
-            ends: BTreeMap::new(),
             is_draining: false,
             failure: None,
         }
@@ -57,7 +60,7 @@ impl Journal {
 
     #[cfg(test)]
     pub(crate) fn with_capacity(log_dir: &Path, blocks: u64) -> Self {
-        Self { capacity: Some(blocks), ..Self::new(log_dir) }
+        Self { capacity: Some(blocks), ..Self::new(log_dir, 0) }
     }
 
     /// Brings the records of these jobs to stable storage, and reports each result with the job's index. Small tails share a
@@ -67,15 +70,16 @@ impl Journal {
         jobs: &[FlushJob],
         report: &mut dyn FnMut(usize, io::Result<()>),
     ) {
+        let max_bytes = if jobs.len() == 1 { MAX_LONE_TAIL_BYTES } else { MAX_SHARED_TAIL_BYTES };
         let mut batch = Batch::default();
         let mut direct = Vec::new();
         for (index, job) in jobs.iter().enumerate() {
-            if self.trim(job).is_some_and(|tail| !self.has_room(&batch.group, &tail)) {
+            if self.trim(job, max_bytes).is_some_and(|tail| !self.has_room(&batch.group, &tail)) {
                 direct.extend(self.commit(std::mem::take(&mut batch), jobs, report));
             }
 
             // The tail is trimmed again, because that write may have found the disk full.
-            if let Some(tail) = self.trim(job)
+            if let Some(tail) = self.trim(job, max_bytes)
                 && self.has_room(&batch.group, &tail)
                 && self.add(&mut batch.group, job, &tail).is_ok()
             {
@@ -104,10 +108,7 @@ impl Journal {
 
     /// Returns the checkpoint that is due. Until it has run, the ring fills, and then each tail syncs its segment.
     pub(crate) fn begin_checkpoint(&mut self) -> Option<Checkpoint> {
-        let ring = self.ring.as_mut()?;
-        let checkpoint = ring.begin_checkpoint(&mut self.segments, self.is_draining)?;
-        self.ends.clear();
-        Some(checkpoint)
+        self.ring.as_mut()?.begin_checkpoint(&mut self.segments, self.is_draining)
     }
 
     /// Begins the end of the present file, because records were deleted and must not stay readable there.
@@ -139,13 +140,13 @@ impl Journal {
     }
 
     /// Returns the part of a job's tail that the journal does not have yet, if that part belongs there.
-    fn trim(&mut self, job: &FlushJob) -> Option<Tail> {
+    fn trim(&mut self, job: &FlushJob, max_bytes: u64) -> Option<Tail> {
         let mut tail = job.tail.clone()?;
-        if let Some(end) = self.ends.get(&tail.token) {
-            tail.bytes.start = tail.bytes.start.max(*end).min(tail.bytes.end);
+        if let Some(segment) = self.segments.get(&tail.token) {
+            tail.bytes.start = tail.bytes.start.max(segment.end).min(tail.bytes.end);
         }
 
-        let is_small = tail.len() < MAX_TAIL_BYTES;
+        let is_small = tail.len() < max_bytes;
         (is_small && !self.is_draining && self.open().is_ok()).then_some(tail)
     }
 
@@ -156,7 +157,8 @@ impl Journal {
             return Ok(());
         }
 
-        let capacity = self.capacity.map_or_else(|| Ring::capacity_for(&self.log_dir), Ok);
+        let by_free_space = || Ring::capacity_for(&self.log_dir, self.max_bytes);
+        let capacity = self.capacity.map_or_else(by_free_space, Ok);
         let created = capacity.and_then(|capacity| Ring::create(&self.log_dir, capacity));
         self.ring = Some(created.inspect_err(|error| tracing::debug!("{error}"))?);
         Ok(())
@@ -174,9 +176,10 @@ impl Journal {
         segment.open()?.read_exact_at(&mut bytes, tail.bytes.start)?;
         group.add(Entry { token: tail.token, position: tail.bytes.start, bytes: &bytes });
 
-        self.segments.entry(tail.token).or_insert_with(|| segment.clone());
-        let end = self.ends.entry(tail.token).or_default();
-        *end = tail.bytes.end.max(*end);
+        let new = || JournaledSegment { file: segment.clone(), end: 0, bytes: 0 };
+        let journaled = self.segments.entry(tail.token).or_insert_with(new);
+        journaled.end = journaled.end.max(tail.bytes.end);
+        journaled.bytes += tail.len();
         Ok(())
     }
 
@@ -196,7 +199,7 @@ impl Journal {
             let written = ring.write(group);
             if written.as_ref().is_err_and(file::is_full) {
                 // Later tails must not build on the entries of this batch.
-                self.ends.clear();
+                self.segments.values_mut().for_each(|segment| segment.end = 0);
                 return members;
             }
 

@@ -104,6 +104,19 @@ fn check_with_bug<T: PartialEq + std::fmt::Debug>(mutant: Mutant, case: impl Fn(
 }
 
 #[test]
+fn large_tail_goes_into_the_journal_only_next_to_another_one() {
+    const BYTES: usize = 80_000;
+    let mut site = Site::new(4096);
+    site.acknowledge(BYTES);
+    assert!(site.journal_bytes().is_empty());
+    site.synced_bytes = site.log.size();
+
+    let jobs = [site.append(BYTES), site.append(BYTES)];
+    site.sync(&jobs);
+    assert_eq!(site.start_after_cut(), (4, true));
+}
+
+#[test]
 fn torn_last_write_is_no_damage() {
     let mut site = Site::new(128);
     site.acknowledge(10);

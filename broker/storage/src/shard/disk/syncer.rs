@@ -21,6 +21,11 @@ use crate::shard::shared::sync_queue::{Round, SyncQueue, SyncQueues};
 /// The default of `log.flush.gather.ms` on a memory card. 50 sensors then wear it less than they do without any sync on Apache's broker.
 const CARD_GATHER_INTERVAL: Duration = Duration::from_millis(200);
 
+/// A start after a crash reads the whole journal. A memory card needs half a second for this size.
+const CARD_JOURNAL_BYTES: u64 = 16 << 20;
+/// Each checkpoint syncs all busy segments. With a larger journal, each of those syncs writes more.
+const DISK_JOURNAL_BYTES: u64 = 64 << 20;
+
 /// The threads for the slow work of one log directory. The system writes several files together.
 const MAX_HELPERS: usize = 8;
 
@@ -75,8 +80,7 @@ fn choose_interval(log_dir: &Path, settings: &LogManagerSettings) -> Duration {
         return interval;
     }
 
-    let device = log_dir.metadata().map(|metadata| metadata.dev());
-    if !device.is_ok_and(|device| is_memory_card(Path::new("/sys"), device)) {
+    if !is_on_memory_card(log_dir) {
         return Duration::ZERO;
     }
     tracing::info!(
@@ -85,6 +89,10 @@ fn choose_interval(log_dir: &Path, settings: &LogManagerSettings) -> Duration {
         CARD_GATHER_INTERVAL.as_millis()
     );
     CARD_GATHER_INTERVAL
+}
+
+fn is_on_memory_card(log_dir: &Path) -> bool {
+    log_dir.metadata().is_ok_and(|metadata| is_memory_card(Path::new("/sys"), metadata.dev()))
 }
 
 /// Whether Linux drives this block device as an SD card or an eMMC.
@@ -96,7 +104,9 @@ fn is_memory_card(sysfs: &Path, device: u64) -> bool {
 
 /// Serves the queue until it is closed. Returns whether all syncs of the journal have succeeded.
 fn run_syncer(queue: &Arc<SyncQueue>, events: &mpsc::Sender<Event>) -> bool {
-    let mut journal = Journal::new(&queue.log_dir);
+    let is_card = !queue.interval.is_zero() || is_on_memory_card(&queue.log_dir);
+    let max_bytes = if is_card { CARD_JOURNAL_BYTES } else { DISK_JOURNAL_BYTES };
+    let mut journal = Journal::new(&queue.log_dir, max_bytes);
     let helpers = Helpers::default();
     thread::scope(|scope| {
         while let Some(Round { tasks, has_deletion }) = queue.take_due() {

@@ -18,8 +18,6 @@ use crate::log::files::ops::{self, Existing, Op};
 use crate::log::files::path_error::with_path_context;
 use crate::mutants::{self, Mutant};
 
-/// A start after a crash reads all blocks. A memory card needs half a second for these 16 MiB.
-const MAX_RING_BLOCKS: u64 = 4096;
 const MIN_RING_BLOCKS: u64 = 128;
 
 /// The ring takes at most one part in this many of the free space.
@@ -28,6 +26,9 @@ const FREE_SPACE_PARTS: u64 = 32;
 /// The most blocks of one write, and of one step by which the file grows.
 const MAX_WRITE_BLOCKS: u64 = 256;
 const MIN_GROWTH_BLOCKS: u64 = 16;
+
+/// A checkpoint gives the disk about this many bytes at a time, because the journal's next write waits behind them.
+const CHECKPOINT_STEP_BYTES: u64 = 512 << 10;
 
 #[derive(Debug)]
 pub(in crate::log) struct Ring {
@@ -46,10 +47,20 @@ pub(in crate::log) struct Ring {
     checkpoint_end: u64,
 }
 
+/// A segment with entries in the journal.
+#[derive(Debug)]
+pub(in crate::log) struct JournaledSegment {
+    pub(in crate::log) file: UnsyncedFile,
+    /// The end of its last entry. A tail begins where its log has last seen a sync, so tails overlap.
+    pub(in crate::log) end: u64,
+    /// The bytes of its entries.
+    pub(in crate::log) bytes: u64,
+}
+
 /// The syncs after which the ring can use its oldest blocks again.
 #[derive(Debug)]
 pub(crate) struct Checkpoint {
-    segments: Vec<UnsyncedFile>,
+    segments: Vec<JournaledSegment>,
     end: u64,
     live_from: Arc<AtomicU64>,
 }
@@ -58,20 +69,38 @@ impl Checkpoint {
     /// Blocks until the segments are synced. After a failure the blocks stay in use, and no further checkpoint begins.
     pub(crate) fn run(&self) -> io::Result<()> {
         if !mutants::is_active(Mutant::CheckpointWithoutSync) {
-            self.segments.iter().for_each(UnsyncedFile::start_write_back);
-            self.segments.iter().try_for_each(UnsyncedFile::sync_unless_folder_is_gone)?;
+            self.sync_in_steps()?;
         }
         self.live_from.store(self.end, Ordering::Release);
+        Ok(())
+    }
+
+    fn sync_in_steps(&self) -> io::Result<()> {
+        let mut rest = &self.segments[..];
+        while !rest.is_empty() {
+            let mut bytes = 0;
+            let fills_step = |segment: &JournaledSegment| {
+                bytes += segment.bytes;
+                bytes >= CHECKPOINT_STEP_BYTES
+            };
+            let count = rest.iter().position(fills_step).map_or(rest.len(), |last| last + 1);
+            let (step, later) = rest.split_at(count);
+
+            // Files that go to the disk together share one commit of the file system's journal.
+            step.iter().for_each(|segment| segment.file.start_write_back());
+            step.iter().try_for_each(|segment| segment.file.sync_unless_folder_is_gone())?;
+            rest = later;
+        }
         Ok(())
     }
 }
 
 impl Ring {
     /// Returns the number of blocks that suits the disk of a log directory.
-    pub(in crate::log) fn capacity_for(log_dir: &Path) -> io::Result<u64> {
+    pub(in crate::log) fn capacity_for(log_dir: &Path, max_bytes: u64) -> io::Result<u64> {
         let (_, free_bytes) = file::volume_space(log_dir)?;
-        let blocks = free_bytes / FREE_SPACE_PARTS / BLOCK_BYTES as u64;
-        Ok(blocks.clamp(MIN_RING_BLOCKS, MAX_RING_BLOCKS))
+        let bytes = max_bytes.min(free_bytes / FREE_SPACE_PARTS);
+        Ok(MIN_RING_BLOCKS.max(bytes / BLOCK_BYTES as u64))
     }
 
     /// Creates an empty journal. The former one was replayed or drained, and removed.
@@ -158,7 +187,7 @@ impl Ring {
     /// which are those with entries since the last checkpoint began.
     pub(in crate::log) fn begin_checkpoint(
         &mut self,
-        segments: &mut BTreeMap<u64, UnsyncedFile>,
+        segments: &mut BTreeMap<u64, JournaledSegment>,
         is_draining: bool,
     ) -> Option<Checkpoint> {
         let min_blocks = if is_draining { 1 } else { self.capacity / 2 };

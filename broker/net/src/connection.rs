@@ -3,6 +3,7 @@
 //! answer is ready at once costs no hop. Mirrors kafka.network.Processor for one channel.
 
 mod burst;
+mod cohort;
 mod direct_send;
 mod in_progress;
 mod produce_window;
@@ -39,6 +40,7 @@ use super::outbox::Outbox;
 use super::page_cache::Readers;
 use super::session::Session;
 use super::signals::Signals;
+use cohort::Cohort;
 use direct_send::Loan;
 use in_progress::{InProgress, LazyClock, Work};
 use produce_window::{ProduceWindow, Span};
@@ -111,6 +113,9 @@ pub(super) struct Connection {
     claims: Claims,
     /// The bytes of the requests in the present burst, or 0 without one.
     burst_bytes: usize,
+    cohort: Cohort,
+    /// It rings no later than the cohort's deadline.
+    cohort_timer: Option<Pin<Box<Sleep>>>,
     outbox: Outbox,
     /// memory of the request at the start of `buf`, once there is some
     reserved: Option<Reservation>,
@@ -167,6 +172,8 @@ impl Connection {
             entering: None,
             claims: Claims::default(),
             burst_bytes: 0,
+            cohort: Cohort::default(),
+            cohort_timer: None,
             outbox,
             reserved: None,
             expects: false,
@@ -213,6 +220,7 @@ impl Connection {
                 polled
             })
             .await;
+            self.end_burst();
 
             let Some(session) = self.session.take() else {
                 break end;
@@ -247,7 +255,9 @@ impl Connection {
         let mut clock = LazyClock::default();
         loop {
             let progress = self.make_progress(cx);
-            self.end_burst();
+            if !self.cohort.is_arriving() {
+                self.end_burst();
+            }
             let is_done = match progress {
                 Ok(is_done) => is_done,
                 Err(end) => match self.end_with(end) {
@@ -494,6 +504,9 @@ impl Connection {
         if self.poll_answers(cx)? || self.poll_entering(cx)? || self.poll_memory(cx) {
             return Poll::Ready(Ok(()));
         }
+        if self.poll_cohort(cx) {
+            return Poll::Ready(Ok(()));
+        }
         if self.peer.is_muted() && self.poll_held(cx)? {
             return Poll::Ready(Ok(()));
         }
@@ -543,6 +556,10 @@ impl Connection {
     fn poll_answers(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
         self.poll_in_progress(cx);
         let mut clock = LazyClock::default();
+        if self.holds_answers(&mut clock) {
+            return Ok(false);
+        }
+
         let mut any = false;
         while self.outbox.len() < MAX_UNSENT_BYTES
             && self.in_progress.front().is_some_and(InProgress::is_answered)

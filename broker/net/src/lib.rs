@@ -34,6 +34,7 @@
 //!   reassignment, or of a new `cleanup.policy`.
 //! - A stop ends the overlap, and waits up to a second for the answers.
 //! - The requests that a connection begins without a wait reach a waiting follower in one answer (`connection/burst.rs`).
+//!   The five requests of a producer at full speed also wait for each other (`connection/cohort.rs`).
 //! - Accepted: any replica may be Apache's broker after its next start. A producer that still retries when that broker leads may
 //!   double its batches, or fail. No acknowledged record is lost. So the way back begins with a stop of the producers.
 //! - Rejected: two to four unanswered batches next to Apache's broker. It forgets all but the last one at a restart.

@@ -40,7 +40,12 @@ impl ProduceWindow {
 
     /// Whether a further request may begin while `oldest` has no answer.
     pub(super) fn has_room(&self, oldest: Span) -> bool {
-        self.end - oldest.start < self.bytes
+        self.bytes_from(oldest) < self.bytes
+    }
+
+    /// Returns the bytes of this request and of all later ones.
+    pub(super) fn bytes_from(&self, oldest: Span) -> u64 {
+        self.end - oldest.start
     }
 
     pub(super) fn on_answer(&mut self, request: Span, now: Instant) {

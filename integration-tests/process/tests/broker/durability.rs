@@ -267,3 +267,49 @@ fn sensors_share_syncs_on_each_replica_and_a_loop_does_not_wait() {
     }
     assert!(begun.elapsed() < INTERVAL * LOOP_RECORDS / 2, "{:?}", begun.elapsed());
 }
+
+fn receive_success(client: &mut RawKafka) {
+    let answer = client.receive::<ProduceRequest>(9).unwrap();
+    assert_eq!(answer.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+}
+
+#[test]
+fn producer_that_had_five_requests_in_flight_gets_the_answer_to_a_lone_one() {
+    let site = Site::on_disk(3, &["min.insync.replicas=3"]);
+    let earlier = site.values_from(0).len();
+    (0..3).for_each(|id| fs::write(site.sync_list(id), "").unwrap());
+
+    let mut client = site.client();
+    for in_flight in [5, 5, 1, 5, 4, 5, 6] {
+        for _ in 0..in_flight {
+            client.send(9, &produce(TOPIC, -1, batch("reading"))).unwrap();
+        }
+        (0..in_flight).for_each(|_| receive_success(&mut client));
+    }
+    assert_eq!(site.client().read_to_end(TOPIC, 0).len(), earlier + 31);
+}
+
+#[test]
+fn answers_do_not_wait_long_for_a_fifth_request_whose_follower_hangs() {
+    const ALONE: &str = "alone";
+    let site = Site::on_disk(2, &["replica.lag.time.max.ms=600000"]);
+    site.values_from(0);
+    let mut client = site.client();
+    client.call(5, &create_on(ALONE, [vec![0]])).unwrap();
+    wait_until("the leader", || client.append(ALONE, batch("first")).error_code.is_none());
+
+    fs::write(site.sync_list(0), "").unwrap();
+    site.brokers[1].signal(Signal::SIGSTOP);
+    for topic in [ALONE, ALONE, ALONE, ALONE, TOPIC] {
+        let request =
+            ProduceRequest { timeout_ms: 600_000, ..produce(topic, -1, batch("reading")) };
+        client.send(9, &request).unwrap();
+    }
+    (0..4).for_each(|_| receive_success(&mut client));
+    let fetched = site.client().call(12, &fetch(TOPIC, 0)).unwrap();
+    let committed = fetched.responses[0].partitions[0].high_watermark;
+
+    site.brokers[1].signal(Signal::SIGCONT);
+    receive_success(&mut client);
+    assert_eq!(site.client().read_to_end(TOPIC, 0).len() as i64, committed + 1);
+}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes about 80 minutes, and
+# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes about 55 minutes, and
 # writes docs/reference/performance.md with its chart and its CSV file, and the goals in integration-tests/goals.md. It writes them
 # only as root, from a commit without changes, if all loads have ended and nothing else has run on the machine.
 #
@@ -16,14 +16,14 @@
 #   --loads LIST     all loads of these groups, with commas between them: zookeeper, ensemble, kafka, logs, brokers, steady,
 #                    reads, security, disk, groups, scrub, speed, temporary, scale
 #   --only TEXT      only loads whose name has TEXT in it (can be repeated)
-#   --ours-only      without Apache's servers and without a JVM
+#   --ours-only      without Apache's servers; only Apache's producer in the group speed then needs a JVM
 #   --apache-only    only Apache's servers
 #   --shrink N       divides the sizes of the sensors, the starts, catching up and the groups speed and scale by N, to try them out
 #   --binaries DIR   measures the programs of another build in place of this one
 #
 # integration-tests/benchmarks.md describes the groups and the loads.
 #
-# Needs a JDK, Maven and openssl, as the tests do. Apache's programs are fetched on first use. A run without options needs 12 GB on the disk,
+# Needs a JDK, Maven and openssl, as the tests do. Apache's programs are fetched on first use. A run without options needs 30 GB on the disk,
 # 5 GB in /dev/shm and a limit of 20,000 open files, and checks that first. If a load fails, the others still run, and the exit status is 1.
 set -euo pipefail
 root=$(cd "$(dirname "$(readlink -f "$0")")/.." && pwd)

@@ -1,5 +1,5 @@
 //! Loaded into a server (LD_PRELOAD): while the file of SLOW_SYNC exists, each sync takes 20 ms longer, and appends the name of
-//! its thread to that file. No other call costs more.
+//! its thread to that file. SLOW_SYNC_MS sets another time. No other call costs more.
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::fs::{self, File};
@@ -14,7 +14,8 @@ fn sync_slowly(function: &CStr, fd: c_int) -> c_int {
     let path = std::env::var_os("SLOW_SYNC").unwrap_or_default();
     if let Ok(mut file) = File::options().append(true).open(path) {
         let _ = file.write_all(&fs::read("/proc/thread-self/comm").unwrap_or_default());
-        std::thread::sleep(Duration::from_millis(20));
+        let millis = std::env::var("SLOW_SYNC_MS").ok().and_then(|text| text.parse().ok());
+        std::thread::sleep(Duration::from_millis(millis.unwrap_or(20)));
     }
 
     let rtld_next = -1isize as *mut c_void;

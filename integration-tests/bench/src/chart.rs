@@ -20,7 +20,7 @@ const LEGEND_STEP: usize = 130;
 pub(crate) fn draw(report: &Report) -> String {
     let mut body = String::new();
     for (at, (program, color)) in BARS.into_iter().enumerate() {
-        let (x, title) = (BARS_AT + at * LEGEND_STEP, program.title());
+        let (x, title) = (BARS_AT + at * LEGEND_STEP, program.title_with_syncs());
         let _ = writeln!(
             body,
             r#"<rect x="{x}" y="13" width="11" height="11" fill="{color}"/><text x="{}" y="23">{title}</text>"#,

@@ -75,9 +75,19 @@ impl<'a> Cluster<'a> {
 
     /// Creates a topic with three replicas, unless it exists.
     pub(crate) fn create(&self, topic: &str, partitions: i32) -> Result<()> {
+        self.create_with(topic, partitions, &[])
+    }
+
+    /// As [`Self::create`], with further settings of the topic.
+    pub(crate) fn create_with(
+        &self,
+        topic: &str,
+        partitions: i32,
+        settings: &[(&str, &str)],
+    ) -> Result<()> {
         let mut controller = self.controller(topic)?;
         if controller.state()?.is_none() {
-            let configs = kafka_load::SHORT_RETENTION;
+            let configs = [&kafka_load::SHORT_RETENTION, settings].concat();
             controller.create(&kafka_load::topic(topic, partitions, SIZE as i16, &configs))?;
         }
         self.await_in_sync(topic, partitions)

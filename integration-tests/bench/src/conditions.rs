@@ -21,7 +21,7 @@ use crate::tls::Tls;
 pub const MAX_FOREIGN_LOAD: f64 = 0.05;
 
 /// The needs of the manual's loads.
-const DISK_GB: f64 = 12.0;
+const DISK_GB: f64 = 30.0;
 const RAM_GB: f64 = 5.0;
 const OPEN_FILES: rlim_t = 20_000;
 const PEERS: [&str; 3] = ["zookeeper-3.9.5", "kafka-3.9.2", "kafka-4.4.0"];

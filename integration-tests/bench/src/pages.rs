@@ -15,7 +15,7 @@ use proto_runtime::process::clock::now_ms;
 use crate::conditions::Outcome;
 use crate::plan::Plan;
 use crate::program::Program;
-use crate::report::Report;
+use crate::report::{Report, Row};
 use crate::summary::{self, Bound, DETAILS, GROUP_GOALS, HEADLINES, Headline, TEMPORARY_GOALS};
 use crate::{chart, scale, sensors, speed};
 
@@ -35,6 +35,7 @@ pub fn render(root: &Path, report: &Report) -> Result<[(&'static str, String); 4
     let manual = [
         ("headlines", labelled_table(report, &HEADLINES)),
         ("details", labelled_table(report, &DETAILS)),
+        ("network", network_table(report)),
         ("speed", speed_table(report)),
         ("scale", scale::tables::published_costs(report)),
         ("temporary", table_next_to_kraft(report, temporary)),
@@ -70,15 +71,31 @@ fn table_next_to_kraft<const N: usize>(report: &Report, rows: [(&str, &str); N])
     table
 }
 
+/// Returns a table with the throughput of each load across a network.
+fn network_table(report: &Report) -> String {
+    let programs = [Program::Ours, Program::Apache, Program::ApacheSynced];
+    let titles = programs.map(Program::title_with_syncs).join(" | ");
+    let mut table = format!("| {} | {titles} |\n|{}\n", speed::BYTE_RATE, " --- |".repeat(4));
+    for row in speed::network::loads().filter_map(|load| report.row(load.name, speed::BYTE_RATE)) {
+        let cells = programs.map(|program| row.cell(program, ""));
+        let _ = writeln!(table, "| {} | {} |", row.load, cells.join(" | "));
+    }
+    table
+}
+
 /// Returns a table with a row for each load and program.
 fn speed_table(report: &Report) -> String {
     let mut rows = String::new();
-    for load in speed::loads() {
-        for program in [Program::Ours, Program::Apache] {
+    for load in speed::LOOPBACK_LOADS {
+        for program in [Program::Ours, Program::Apache, Program::Disk] {
             let cell = |metric| Some(report.row(load, metric)?.cell(program, ""));
             let cells: Option<Vec<_>> = speed::METRICS.into_iter().map(cell).collect();
-            if let Some(cells) = cells {
-                let _ = writeln!(rows, "| {load} | {} | {} |", program.title(), cells.join(" | "));
+            let has_run = |row: &Row| row.figure(program).is_some();
+            if let Some(cells) = cells
+                && report.row(load, speed::BYTE_RATE).is_some_and(has_run)
+            {
+                let title = program.title_with_syncs();
+                let _ = writeln!(rows, "| {load} | {title} | {} |", cells.join(" | "));
             }
         }
     }
@@ -99,7 +116,7 @@ fn write_files(root: &Path, files: &[(&str, String)]) -> Result<()> {
 
 fn labelled_table(report: &Report, headlines: &[Headline]) -> String {
     let programs = [Program::Ours, Program::Apache];
-    let titles: Vec<_> = programs.iter().map(|program| program.title()).collect();
+    let titles: Vec<_> = programs.iter().map(|program| program.title_with_syncs()).collect();
     let mut table =
         format!("| | {} |\n|{}\n", titles.join(" | "), " --- |".repeat(1 + titles.len()));
     for headline in headlines {
@@ -118,9 +135,9 @@ pub fn goals(report: &Report, has_load: impl Fn(&str) -> bool) -> String {
         table +=
             &goal_line(report, goal.load, goal.metric, goal.next_to, Bound::AtMost(goal.limit));
     }
-    for load in speed::network::LOADS.iter().filter(|load| has_load(load.name)) {
+    for (load, multiple) in summary::throughput_goals().filter(|goal| has_load(goal.0)) {
         let apache = Some(Program::Apache);
-        table += &goal_line(report, load.name, speed::BYTE_RATE, apache, summary::NETWORK_GOAL);
+        table += &goal_line(report, load, speed::BYTE_RATE, apache, Bound::AtLeast(multiple));
     }
     for (load, metric, bound) in GROUP_GOALS.into_iter().filter(|goal| has_load(goal.0)) {
         table += &goal_line(report, load, metric, Some(Program::Kraft), bound);
@@ -255,15 +272,15 @@ mod tests {
             report.put(speed::ONE.paced, metric, &[Sample::new(Program::Ours, value, false)]);
         }
         let table = speed_table(&report);
-        assert!(table.contains("| ours | 10 | 20 | 30 | 40 |"), "{table}");
-        assert_eq!(table.lines().count(), 4);
+        assert!(table.contains("| ours, synced | 10 | 20 | 30 | 40 |"), "{table}");
+        assert_eq!(table.lines().count(), 3);
     }
 
     #[test]
     fn goal_without_a_row_is_listed_as_not_measured() {
         assert_eq!(
             goals(&Report::default(), |_| true).matches("not measured").count(),
-            summary::goals().count() + speed::network::LOADS.len() + GROUP_GOALS.len()
+            summary::goals().count() + summary::throughput_goals().count() + GROUP_GOALS.len()
         );
     }
 

@@ -108,9 +108,9 @@ impl Plan {
     /// Returns the programs of `possible` that take part.
     pub(crate) fn programs(&self, possible: &[Program]) -> Vec<Program> {
         let takes_part = |program: &Program| match program {
-            Program::Apache | Program::Kraft => !self.ours_only,
+            Program::Apache | Program::ApacheSynced | Program::Kraft => !self.ours_only,
             Program::Baseline => self.baseline.is_some(),
-            Program::Ours => !self.apache_only,
+            Program::Ours | Program::Disk => !self.apache_only,
         };
         possible.iter().copied().filter(takes_part).collect()
     }

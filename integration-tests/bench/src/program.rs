@@ -9,12 +9,17 @@ pub enum Program {
     Baseline,
     /// ZooKeeper 3.9, or Kafka 3.9 on ZooKeeper
     Apache,
+    /// Kafka 3.9 on a topic with `flush.messages=1`
+    ApacheSynced,
     /// Kafka 4.4
     Kraft,
+    /// no server, but only the writes and syncs that a load needs
+    Disk,
 }
 
 impl Program {
-    pub const ALL: [Self; 4] = [Self::Ours, Self::Baseline, Self::Apache, Self::Kraft];
+    pub const ALL: [Self; 6] =
+        [Self::Ours, Self::Baseline, Self::Apache, Self::ApacheSynced, Self::Kraft, Self::Disk];
 
     /// The name in folders and in the CSV file.
     pub fn key(self) -> &'static str {
@@ -22,7 +27,9 @@ impl Program {
             Self::Ours => "ours",
             Self::Baseline => "baseline",
             Self::Apache => "apache",
+            Self::ApacheSynced => "apache-synced",
             Self::Kraft => "kraft",
+            Self::Disk => "disk",
         }
     }
 
@@ -32,12 +39,23 @@ impl Program {
             Self::Ours => "ours",
             Self::Baseline => "baseline",
             Self::Apache => "Apache's 3.9",
+            Self::ApacheSynced => "Apache's 3.9, `flush.messages=1`",
             Self::Kraft => "Kafka 4.4, KRaft",
+            Self::Disk => "the disk alone",
+        }
+    }
+
+    /// The name in the manual, which says whether the broker syncs a record before it acknowledges it.
+    pub fn title_with_syncs(self) -> &'static str {
+        match self {
+            Self::Ours => "ours, synced",
+            Self::Apache => "Apache's 3.9, unsynced",
+            _ => self.title(),
         }
     }
 
     pub fn is_java(self) -> bool {
-        matches!(self, Self::Apache | Self::Kraft)
+        matches!(self, Self::Apache | Self::ApacheSynced | Self::Kraft)
     }
 }
 

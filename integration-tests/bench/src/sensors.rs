@@ -44,8 +44,8 @@ const OUR_WARM_UP_SECONDS: u64 = 10;
 const WARM_UP_RECORDS: u64 = 4500;
 /// A broker writes its first checkpoints after 30 s.
 const MIN_UPTIME: Duration = Duration::from_secs(40);
-/// The writes of windows of 105 s differ by 15 %, and our broker replaces a checkpoint only every ten minutes.
-const MEASURED_WRITE_BACKS: u64 = 18;
+/// The writes of windows of 105 s differ by 15 %, so this window is three times as long.
+const MEASURED_WRITE_BACKS: u64 = 9;
 pub(crate) const MEASURED_SECONDS: u64 = MEASURED_WRITE_BACKS * WRITE_BACK_SECONDS;
 /// A run that ends later than this has not had the sensors' rate.
 const MAX_DELAY: Duration = Duration::from_secs(10);

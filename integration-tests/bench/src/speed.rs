@@ -1,13 +1,13 @@
 //! The throughput of one producer, and its slowest answers. A short burst may end before the disk has to keep up, so the rounds are long.
 //!
-//! A short burst of large produces can give the two brokers different work. Our broker starts write-back after each 8 MiB, so it meets
-//! the disk at once. Apache's broker leaves the bytes in the page cache until a segment is full, or until Linux writes them. With the
-//! default segments of 1 GiB, its burst can end before that. A slow disk can therefore put ours behind in a burst. In return, the sync of
-//! a full segment has little left to write. The benchmark's smaller segments make both brokers write during the round.
+//! Apache's broker leaves the bytes in the page cache until a segment is full, or until Linux writes them. With the default segments of
+//! 1 GiB, a round could end before that. The benchmark's smaller segments make both brokers write during the round.
 
+mod disk;
 mod link;
 pub(crate) mod network;
-mod perf_test;
+pub(crate) mod partitions;
+mod tool;
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,31 +23,48 @@ use crate::measure::{Measured, warm_up};
 use crate::plan::{Group, Plan};
 use crate::program::Each;
 use crate::report::{P99, P999, Report};
+use tool::{Target, Tool};
 
 /// The names of the loads on one kind of cluster.
 pub(crate) struct Loads {
     small: &'static str,
     large: &'static str,
     pub(crate) paced: &'static str,
+    replicas: usize,
 }
 
 pub(crate) const ONE: Loads = Loads {
     small: "one broker, 1 KB, full speed",
     large: "one broker, 64 KB, full speed",
     paced: "one broker, 64 KB, fixed rate",
+    replicas: 1,
 };
 pub(crate) const THREE: Loads = Loads {
     small: "three replicas, 1 KB, full speed",
     large: "three replicas, 64 KB, full speed",
     paced: "three replicas, 64 KB, fixed rate",
+    replicas: 3,
 };
 
-/// Returns the rows of the manual's table.
-pub(crate) fn loads() -> impl Iterator<Item = &'static str> {
-    let on_loopback =
-        [ONE.small, ONE.large, ONE.paced, perf_test::LOAD, THREE.small, THREE.large, THREE.paced];
-    on_loopback.into_iter().chain(network::LOADS.map(|load| load.name))
-}
+const ONE_WITH_TOOL: &str = "one broker, kafka-producer-perf-test";
+
+/// The rows of the manual's table of loads on loopback.
+pub(crate) const LOOPBACK_LOADS: [&str; 10] = [
+    ONE.small,
+    ONE.large,
+    ONE.paced,
+    ONE_WITH_TOOL,
+    THREE.small,
+    THREE.large,
+    THREE.paced,
+    partitions::SMALL_RECORDS,
+    partitions::FULL_SPEED,
+    partitions::TO_CONSUMER,
+];
+
+/// The loads at full speed that have no higher goal than Apache's throughput.
+pub(crate) const LEVEL_LOADS: [&str; 6] =
+    [ONE.small, ONE.large, ONE_WITH_TOOL, THREE.small, THREE.large, partitions::FULL_SPEED];
 
 /// The columns of the manual's table.
 pub(crate) const METRICS: [&str; 4] = [RECORD_RATE, BYTE_RATE, P99, P999];
@@ -58,18 +75,21 @@ pub(crate) const BYTE_RATE: &str = "MB/s";
 const TOPIC: &str = "load";
 const RECORD_BYTES: usize = 1_000;
 const LARGE_BATCH_RECORDS: usize = 64;
+/// This many records fill the default `batch.size` of Java's producer.
+const DEFAULT_BATCH_RECORDS: usize = 16;
 const REQUESTS_IN_FLIGHT: usize = 5;
 
 const MAX_ROUNDS: usize = 3;
-const FULL_SPEED_SECONDS: u64 = 10;
-const PACED_SECONDS: u64 = 60;
+const FULL_SPEED_SECONDS: u64 = 5;
+const PACED_SECONDS: u64 = 12;
+const TOOL_WARM_UP_SECONDS: u64 = 12;
 /// The fixed rate, as a share of the slowest round of any program at full speed.
 const PACED_SHARE: f64 = 1.0 / 3.0;
 
 type Sides = Each<Measured<KafkaLoad>>;
 
 pub(crate) fn one_broker(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
-    if !plan.wants_any(Group::Speed, [ONE.small, ONE.large, ONE.paced, perf_test::LOAD]) {
+    if !plan.wants_any(Group::Speed, [ONE.small, ONE.large, ONE.paced, ONE_WITH_TOOL]) {
         return Ok(());
     }
 
@@ -81,12 +101,22 @@ pub(crate) fn one_broker(plan: &Plan, dir: &Path, report: &mut Report) -> Result
         Ok(Measured::new([broker], load))
     })?;
 
-    measure(plan, &ONE, &mut sides, report)?;
-    perf_test::run(plan, &brokers, report)
+    measure(plan, dir, &ONE, &mut sides, report)?;
+
+    if !plan.wants(Group::Speed, ONE_WITH_TOOL) {
+        return Ok(());
+    }
+    let targets = brokers.try_map(|_, Single { broker, .. }| {
+        Ok(Target { broker: broker.addr, topic: TOPIC.to_owned(), record_bytes: RECORD_BYTES })
+    })?;
+    let rounds = Tool::start()?.run_at_full_speed(plan, &targets, TOOL_WARM_UP_SECONDS)?;
+    tool::add_rows(report, ONE_WITH_TOOL, &rounds);
+    disk::add_row(plan, dir, ONE_WITH_TOOL, 1, bytes_in_flight(DEFAULT_BATCH_RECORDS), report)
 }
 
 pub(crate) fn three_replicas(plan: &Plan, dir: &Path, report: &mut Report) -> Result<()> {
-    if !plan.wants_any(Group::Speed, [THREE.small, THREE.large, THREE.paced]) {
+    let loads = [THREE.small, THREE.large, THREE.paced].into_iter().chain(partitions::LOADS);
+    if !plan.wants_any(Group::Speed, loads) {
         return Ok(());
     }
 
@@ -102,13 +132,23 @@ pub(crate) fn three_replicas(plan: &Plan, dir: &Path, report: &mut Report) -> Re
         Ok(Measured::new(&cluster.brokers, load))
     })?;
 
-    measure(plan, &THREE, &mut sides, report)
+    measure(plan, dir, &THREE, &mut sides, report)?;
+
+    let clusters = servers.try_map(|_, (cluster, _)| Ok(cluster))?;
+    partitions::run(plan, &clusters, report)
 }
 
-fn measure(plan: &Plan, loads: &Loads, sides: &mut Sides, report: &mut Report) -> Result<()> {
+fn measure(
+    plan: &Plan,
+    dir: &Path,
+    loads: &Loads,
+    sides: &mut Sides,
+    report: &mut Report,
+) -> Result<()> {
     if plan.wants(Group::Speed, loads.small) {
         let rounds = run_at_full_speed(plan, sides, 1)?;
         add_rows(report, loads.small, &rounds, 1);
+        disk::add_row(plan, dir, loads.small, loads.replicas, bytes_in_flight(1), report)?;
     }
     if !plan.wants_any(Group::Speed, [loads.large, loads.paced]) {
         return Ok(());
@@ -116,6 +156,8 @@ fn measure(plan: &Plan, loads: &Loads, sides: &mut Sides, report: &mut Report) -
 
     let rounds = run_at_full_speed(plan, sides, LARGE_BATCH_RECORDS)?;
     add_rows(report, loads.large, &rounds, LARGE_BATCH_RECORDS);
+    let in_flight = bytes_in_flight(LARGE_BATCH_RECORDS);
+    disk::add_row(plan, dir, loads.large, loads.replicas, in_flight, report)?;
 
     if plan.wants(Group::Speed, loads.paced) {
         let rates =
@@ -125,6 +167,10 @@ fn measure(plan: &Plan, loads: &Loads, sides: &mut Sides, report: &mut Report) -
         add_rows(report, loads.paced, &rounds, LARGE_BATCH_RECORDS);
     }
     Ok(())
+}
+
+fn bytes_in_flight(batch_records: usize) -> usize {
+    REQUESTS_IN_FLIGHT * batch_records * RECORD_BYTES
 }
 
 fn run_at_full_speed(

@@ -75,7 +75,7 @@ const fn goal(
 
 const APACHE: Option<Program> = Some(Program::Apache);
 
-const GOALS: [Goal; 11] = [
+const GOALS: [Goal; 12] = [
     goal(returns::AFTER_POWER_CUT, returns::SECONDS, None, 3.0),
     goal(starts::AFTER_POWER_CUT, starts::READ, None, 150.0),
     goal(reads::TINY_BATCHES, CPU_PER_GB, APACHE, 2.4),
@@ -84,6 +84,7 @@ const GOALS: [Goal; 11] = [
     goal(speed::ONE.paced, P999, APACHE, 0.7),
     goal(speed::THREE.paced, P99, APACHE, 0.7),
     goal(speed::THREE.paced, P999, APACHE, 0.7),
+    goal(speed::partitions::TO_CONSUMER, P99, APACHE, 0.5),
     goal(transactions::LOAD, transactions::CPU, APACHE, 0.25),
     goal(cleaning::LOAD, CPU_PER_GB, APACHE, 0.33),
     goal(zookeeper::START, RESIDENT, None, 8.0),
@@ -113,8 +114,12 @@ pub(crate) const GROUP_GOALS: [(&str, &str, Bound); 5] = [
     (groups::QUEUE, groups::RECORD_CPU, Bound::AtMost(0.5)),
 ];
 
-/// The bound on our throughput across a network, as a multiple of Apache's.
-pub(crate) const NETWORK_GOAL: Bound = Bound::AtLeast(2.0);
+/// Returns each load at full speed, with the lowest multiple of Apache's throughput that ours should have.
+pub(crate) fn throughput_goals() -> impl Iterator<Item = (&'static str, f64)> {
+    let across_network = speed::network::loads().map(|load| (load.name, load.goal));
+    let level = speed::LEVEL_LOADS.map(|load| (load, 1.0));
+    level.into_iter().chain([(speed::partitions::SMALL_RECORDS, 3.0)]).chain(across_network)
+}
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Bound {
@@ -128,7 +133,8 @@ pub(crate) fn goals() -> impl Iterator<Item = Goal> {
 
 pub(crate) fn has_load(load: &str) -> bool {
     HEADLINES.iter().chain(&DETAILS).any(|row| row.load == load)
-        || speed::loads().any(|name| name == load)
+        || speed::LOOPBACK_LOADS.contains(&load)
+        || speed::network::loads().any(|row| row.name == load)
         || load == temporary::LOAD
         || scale::is_published(load)
 }

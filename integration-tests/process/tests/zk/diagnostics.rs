@@ -18,7 +18,9 @@ use harness::zk::{Ensemble, Kind, ZkClient, ZkConfig, reconfig};
 use harness::{java_or_skip, netns};
 use proto::jute::Jute;
 use proto::zk::acl::Acl;
-use proto::zk::request::{CreateRequest, ReconfigRequest};
+use proto::zk::request::{
+    AuthPacket, CreateRequest, PathWatchRequest, ReconfigRequest, SetWatches,
+};
 use proto::zk::{ErrorCode, OpCode};
 
 const OURS: Kind = Kind::Ours;
@@ -564,4 +566,37 @@ fn duplicate_server_id_is_logged_by_a_peer_of_both() {
     assert!(line.contains("is server 2 too"), "{line}");
     let parts = ["Another server listens at 10.77.0.2:3888", "correct its myid"];
     wait_line(&ensemble, 3, &parts);
+}
+
+#[test]
+fn limits_of_watches_and_identities_are_logged_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = ZkConfig::new(dir.path()).start_ours();
+    let mut client = ZkClient::connect(server.addr(), 600_000).unwrap();
+    let paths: Vec<String> = (0..1_000_000).map(|number| format!("/{number}")).collect();
+    for chunk in paths.chunks(50_000) {
+        let watches = SetWatches {
+            relative_zxid: 0,
+            data_watches: Vec::new(),
+            exist_watches: chunk.iter().map(String::as_str).collect(),
+            child_watches: Vec::new(),
+        };
+        client.must(OpCode::SetWatches, &watches);
+    }
+
+    let further = PathWatchRequest { path: "/", watch: true }.to_vec();
+    for _ in 0..100 {
+        assert_eq!(client.call(OpCode::Exists, &further).unwrap().0, ErrorCode::SystemError.code());
+    }
+
+    let mut is_accepted = |number: &u32| {
+        let user = format!("user{number}:x");
+        let packet = AuthPacket { auth_type: 0, scheme: "digest", auth: Some(user.as_bytes()) };
+        client.call(OpCode::Auth, &packet.to_vec()).unwrap().0 == 0
+    };
+    assert!((0..=1000).any(|number| !is_accepted(&number)));
+
+    // The log keeps the order of its lines.
+    wait_until("the last line", || server.process.log().contains("at most 1000 identities"));
+    assert_eq!(server.process.log().matches("at most 1000000 watches").count(), 1);
 }

@@ -83,8 +83,8 @@ impl ConnStats {
 }
 
 /// Identities of one connection. Each check of a permission looks at all of them.
-const MAX_IDENTITIES: usize = 1000;
-const MAX_IDENTITY_BYTES: usize = 1 << 20;
+pub(super) const MAX_IDENTITIES: usize = 1000;
+pub(super) const MAX_IDENTITY_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
 pub struct Conn {

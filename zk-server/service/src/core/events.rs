@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::net::SocketAddr;
 
+use super::limits::Limit;
 use crate::auth::sasl::LoginFailure;
 use crate::ids::{SessionId, Zxid};
 use crate::session::expiry::Expiry;
@@ -91,7 +92,7 @@ pub enum Event {
     /// There is no room for a watch, or for an identity, of this connection.
     LimitReached {
         client: SocketAddr,
-        what: &'static str,
+        limit: Limit,
     },
     /// A local session has become one of the ensemble.
     SessionUpgraded {

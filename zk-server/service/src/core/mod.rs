@@ -15,6 +15,7 @@ pub mod inspect;
 mod invariants;
 pub mod io;
 mod lease;
+pub mod limits;
 pub mod namespaces;
 pub mod op_counts;
 mod overlay;

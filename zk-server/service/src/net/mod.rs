@@ -5,6 +5,7 @@
 //! | --- | --- | --- |
 //! | [`admission`] | how many clients may come in | `maxClientCnxns`, `maxCnxns` |
 //! | [`outbox`] | the bytes that wait for one client | `NIOServerCnxn` |
+//! | [`limit_log`] | the lines for limits that clients meet | |
 //! | [`secure`] | the TLS of clients | `NettyServerCnxnFactory` |
 //! | [`quorum`] | links between leader and learners | `LearnerHandler`, `Learner` |
 //! | [`deferred_flush`] | writes that wait for the end of a thread's turn | |
@@ -36,6 +37,7 @@ pub mod deferred_flush;
 mod dial;
 pub mod election;
 pub mod environment;
+pub mod limit_log;
 pub mod outbox;
 mod peer_auth;
 pub mod peer_tls;

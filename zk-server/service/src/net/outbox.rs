@@ -13,7 +13,9 @@ use proto_runtime::sync::Mutex;
 use proto_security::tls::Wire;
 use tokio::sync::Notify;
 
+use super::limit_log::LimitLog;
 use crate::core::conn::MIN_SHARED_DATA_BYTES;
+use crate::core::limits::Limit;
 use crate::ids::ConnId;
 
 /// Bytes waiting to be written from which nothing more is read from the client.
@@ -38,6 +40,7 @@ struct Counts {
     repeated_bytes: AtomicUsize,
     /// The number of replies that have each large piece, by its address.
     holders: Mutex<HashMap<usize, usize>>,
+    limit_log: LimitLog,
 }
 
 impl Backlog {
@@ -170,15 +173,8 @@ impl Conn {
     /// Gives this client up where it does not read, or end its request, and more than `limit` waits for all
     /// like it.
     fn enforce_backlog_limit(&self, limit: usize, out: &mut Outbox) {
-        let all = out.backlog.bytes();
-        if out.counted_backlog() > 0 && all > limit {
-            tracing::warn!(
-                "Closing the connection of {}: {} bytes wait until it reads, {} until its request is whole, \
-                 and {all} for all like it",
-                self.peer,
-                out.bytes,
-                out.unfinished
-            );
+        if out.counted_backlog() > 0 && out.backlog.bytes() > limit {
+            out.backlog.0.limit_log.report(Limit::BacklogBytes(limit), self.peer);
             out.abort();
             self.wake.notify_one();
         }
@@ -452,6 +448,10 @@ mod tests {
             sends.track_partial_frame(BACKLOG - all() + UNCOUNTED_BYTES)
                 && !sends.track_partial_frame(BACKLOG)
         );
+        for limit in [BACKLOG, BACKLOG / 2].map(Limit::BacklogBytes) {
+            let line = backlog.0.limit_log.format_line_if_due(limit, sends.peer);
+            assert_eq!(line, None, "the limit has had its line");
+        }
         silent.clear();
         assert_eq!(all(), 0);
     }

@@ -516,9 +516,12 @@ impl Peer {
         if let DiskOrder::Append { zxid, record } = &order {
             let too_much = self.unlogged.record_append(*zxid, record.len());
             if too_much && matches!(self.db_owner, DatabaseOwner::Serving(_)) {
-                let reason =
-                    "the disk of the log does not keep up with the ensemble (dmesg, iostat)";
-                self.effects.push_back(Effect::Abandon { reason: reason.to_owned() });
+                let reason = format!(
+                    "the disk of the log does not keep up with the ensemble, and a member keeps at most {} MiB of unwritten \
+                     transactions, so check the disk (dmesg, iostat)",
+                    self.unlogged.most >> 20
+                );
+                self.effects.push_back(Effect::Abandon { reason });
             }
         }
 

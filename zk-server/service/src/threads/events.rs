@@ -1,6 +1,8 @@
 //! Log lines for the events of the pure machines, in the words that operators of Java's servers look for, and their entries in
 //! the history.
 
+use std::sync::LazyLock;
+
 use proto_runtime::format::text;
 use proto_status::history::{self, Kind};
 
@@ -9,9 +11,12 @@ use crate::config::Role;
 use crate::core::Event;
 use crate::ids::{Now, ServerId, Zxid};
 use crate::loggers::AUDIT;
+use crate::net::limit_log::LimitLog;
 use crate::peer::PeerEvent;
 use crate::peer::events::Replaced;
 use crate::zab;
+
+static LIMIT_LOG: LazyLock<LimitLog> = LazyLock::new(LimitLog::default);
 
 /// An event of either.
 #[derive(Debug)]
@@ -375,9 +380,7 @@ fn report_server(event: &Event) {
             "The reply to {op} for {client} has {bytes} bytes, which is over jute.maxbuffer: only \
              clients with a larger jute.maxbuffer can read it"
         ),
-        Event::LimitReached { client, what } => tracing::warn!(
-            "The client {client} has as many {what} as this server keeps; it was refused another one"
-        ),
+        Event::LimitReached { client, limit } => LIMIT_LOG.report(*limit, *client),
         Event::SessionUpgraded { session } => tracing::info!("Upgrading session 0x{session:x}"),
         Event::SessionMoved { session } => {
             tracing::info!("Session 0x{session:x} has moved to another server");

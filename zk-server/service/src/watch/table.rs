@@ -37,9 +37,9 @@ impl Mode {
 pub struct Full;
 
 /// Watched paths of one connection.
-const MAX_OF_WATCHER: usize = 1_000_000;
+pub(crate) const MAX_OF_WATCHER: usize = 1_000_000;
 /// Bytes of all watches together, as [`memory_cost`] counts them: some millions.
-const MAX_COST: usize = 1 << 30;
+pub(crate) const MAX_COST: usize = 1 << 30;
 
 /// Maximum size of a path with its first watcher.
 fn memory_cost(path: &str) -> usize {

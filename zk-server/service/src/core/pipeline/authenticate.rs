@@ -12,6 +12,7 @@ use super::reply;
 use crate::auth::sasl::{LoginError, LoginFailure, LoginStep};
 use crate::auth::{Identity, Proof};
 use crate::core::io::{Output, Ticket};
+use crate::core::limits::Limit;
 use crate::core::{Event, Server};
 use crate::ids::ConnId;
 
@@ -42,14 +43,11 @@ impl Server {
         let address = crate::auth::ip::format_host_address(conn.peer.ip());
         let providers = &self.settings.providers;
         let has_certificate = conn.ids.iter().any(|id| &*id.scheme == "x509");
+        let mut is_over_limit = false;
         let ok = match providers.authenticate(packet.scheme, packet.auth, &address) {
             Proof::Proved(ids) => {
-                let room = conn.add_identities(ids);
-                if !room {
-                    let what = "identities";
-                    self.push_event(Event::LimitReached { client, what });
-                }
-                room
+                is_over_limit = !conn.add_identities(ids);
+                !is_over_limit
             }
             // What its certificate says counts since the handshake.
             Proof::Failed => packet.scheme == "x509" && has_certificate,
@@ -77,8 +75,11 @@ impl Server {
 
         if !ok {
             self.stats.auth_failed += 1;
-            let scheme = packet.scheme.to_owned();
-            self.push_event(Event::AuthFailed { client, scheme });
+            self.push_event(if is_over_limit {
+                Event::LimitReached { client, limit: Limit::Identities }
+            } else {
+                Event::AuthFailed { client, scheme: packet.scheme.to_owned() }
+            });
             self.close(slot, out);
         }
     }
@@ -201,8 +202,7 @@ impl Server {
             return self.send_token(slot, xid, token);
         }
         let client = conn.peer;
-        let what = "identities";
-        self.push_event(Event::LimitReached { client, what });
+        self.push_event(Event::LimitReached { client, limit: Limit::Identities });
         self.close(slot, out);
     }
 

@@ -18,6 +18,7 @@ use proto::zk::{ErrorCode, OpCode};
 use crate::auth::{Identity, acl};
 use crate::core::conn::{Conn, MIN_SHARED_DATA_BYTES, SharedData};
 use crate::core::io::{self, Output};
+use crate::core::limits::Limit;
 use crate::core::namespaces::Namespaces;
 use crate::core::settings::Settings;
 use crate::core::{Event, Server};
@@ -179,8 +180,7 @@ impl Server {
     }
 
     fn on_watch_limit(&mut self, slot: u32, client: SocketAddr, op: OpCode, out: &mut Vec<Output>) {
-        let what = "watches";
-        self.push_event(Event::LimitReached { client, what });
+        self.push_event(Event::LimitReached { client, limit: Limit::Watches });
         // Clients ignore this request's error, and would wait for events that never arrive.
         if matches!(op, OpCode::SetWatches | OpCode::SetWatches2) {
             self.close(slot, out);

@@ -7,6 +7,7 @@ use super::*;
 use crate::auth::Providers;
 use crate::config::ThrottleSettings;
 use crate::core::Event;
+use crate::core::limits::Limit;
 
 fn auth(w: &mut World, conn: ConnId, scheme: &str, auth: &[u8]) -> Option<i32> {
     let packet = AuthPacket { auth_type: 0, scheme, auth: Some(auth) };
@@ -158,9 +159,10 @@ fn identities_have_a_limit() {
     }
     assert!(taken >= 900, "{taken}");
     assert!(w.closed.contains(&c.conn));
-    let reached = Event::LimitReached { client: World::PEER, what: "identities" };
+    let reached = Event::LimitReached { client: World::PEER, limit: Limit::Identities };
     let events = w.server.drain_events();
     assert!(events.contains(&reached), "{events:?}");
+    assert!(!events.iter().any(|event| matches!(event, Event::AuthFailed { .. })), "{events:?}");
 }
 
 #[test]

@@ -139,7 +139,10 @@ impl Link {
         }
 
         if out.bytes > GIVE_UP {
-            let why = format!("it does not read, {} bytes wait for it", out.bytes);
+            let why = format!(
+                "it does not read, and a server keeps at most {} MiB for another one, so check its disk and its network",
+                GIVE_UP >> 20
+            );
             out.abort(why);
             self.wake.notify_one();
         }
@@ -333,5 +336,24 @@ impl Outbox {
         self.items.clear();
         self.tail.clear();
         self.bytes = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::assert_matches;
+
+    use proto::quorum::PacketType;
+
+    use super::*;
+
+    #[test]
+    fn link_that_does_not_read_ends_with_the_limit_as_its_reason() {
+        let link = Link::new(LinkId(1));
+        let packet = QuorumPacket::with_data(PacketType::Ping, 0, vec![0; 1 << 20]);
+        for _ in 0..GIVE_UP >> 20 {
+            link.queue_packet(&packet);
+        }
+        assert_matches!(link.next_action(), Todo::Close(Some(why)) if why.contains("at most 1024 MiB"));
     }
 }

@@ -243,7 +243,7 @@ fn a_leader_whose_disk_does_not_keep_up_gives_up() {
     }
     assert!(alone.peer.server().is_none());
     let events = alone.peer.drain_events();
-    let gave_up = |e: &PeerEvent| matches!(e, PeerEvent::Abandoned { reason, .. } if reason.contains("does not keep up"));
+    let gave_up = |e: &PeerEvent| matches!(e, PeerEvent::Abandoned { reason, .. } if reason.contains("does not keep up") && reason.contains("at most 0 MiB"));
     assert!(events.iter().any(gave_up));
     alone.done(3);
     assert!(alone.peer.is_looking() || alone.peer.leader().is_some(), "when the disk has all");

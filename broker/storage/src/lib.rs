@@ -2,6 +2,7 @@
 #![warn(clippy::match_bool)]
 
 pub mod fetch;
+pub mod limits;
 pub mod log;
 pub mod metadata;
 pub mod metrics;

@@ -17,7 +17,7 @@ const DECOMPRESSED_MAX: usize = 256 << 20;
 
 /// Bytes of records in one batch, before they are compressed. Each record of a commit repeats the
 /// group's name, which may be long, so a small request could make gigabytes.
-const BATCH_MAX: usize = 64 << 20;
+pub(crate) const BATCH_MAX: usize = 64 << 20;
 
 /// Logs that a load skips damaged records. Java stops loading at the damage.
 pub(super) fn warn_of_damage(

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker_common::clock::AgeClock;
+use broker_storage::limits::{Limit, LimitLog};
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::error::ErrorCode;
 use proto_runtime::format::text;
@@ -28,6 +29,7 @@ pub(super) struct GroupContext {
     pub(super) ages: AgeSource,
     /// for each loaded partition
     pub(super) tombstones: BTreeMap<i32, Tombstones>,
+    pub(super) limit_log: LimitLog,
     random_id: RandomId,
 }
 
@@ -67,6 +69,7 @@ impl GroupContext {
             topics: Arc::default(),
             timers,
             out: Outbox::default(),
+            limit_log: LimitLog::default(),
             random_id,
         }
     }
@@ -101,6 +104,12 @@ impl GroupContext {
     pub(super) fn warn(&mut self, group: &Arc<str>, message: String) {
         let group = group.clone();
         self.out.push_effect(Notice { group, message, sentence: None, is_warning: true });
+    }
+
+    /// Warns that a group has met a limit, at most once a minute for each limit.
+    pub(super) fn report_limit(&self, limit: Limit, group: &str) {
+        let subject = format_args!("group {}", text::format_name(group));
+        self.limit_log.report(limit, subject, self.now.mono_ms);
     }
 
     /// Logs a step of a rebalance, and adds it to the history. `what` follows the group's name there.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
+use broker_storage::limits::Limit;
 use broker_storage::metadata::{ClusterImage, OFFSETS_TOPIC};
 use bytes::Bytes;
 use proto::kafka::encode::EncodeError;
@@ -27,6 +28,7 @@ use super::records;
 use super::state::{Group, Membership};
 use super::timers::Timer;
 use super::tombstones::Tombstones;
+use crate::coordinator::batches::BATCH_MAX;
 use crate::coordinator::{KeyValue, MAX_CHECKED_ITEMS, Machine, Partitions, Stored};
 
 /// Bytes that all members together may bring along.
@@ -124,6 +126,7 @@ impl GroupCoordinator {
         }
 
         if !self.has_room_for(&request) {
+            self.ctx.report_limit(Limit::MemberBytes(MEMBERS_MAX), &request.group_id);
             let error = ErrorCode::GROUP_MAX_SIZE_REACHED;
             return self.ctx.reply_join(token, &request.member_id, error);
         }
@@ -492,7 +495,14 @@ impl Machine for GroupCoordinator {
             tombstones.on_appended(id, result);
         }
 
-        match self.ctx.out.finish_append(id) {
+        let purpose = self.ctx.out.finish_append(id);
+        if result == Err(ErrorCode::MESSAGE_TOO_LARGE)
+            && let Some(Appended::Group(group) | Appended::InTransaction { group, .. }) = &purpose
+        {
+            self.ctx.report_limit(Limit::GroupWriteBytes(BATCH_MAX), group);
+        }
+
+        match purpose {
             None | Some(Appended::Tombstones) => {}
             Some(Appended::Deletion(token)) => {
                 let error = result.err().map_or(ErrorCode::NONE, group_error);

@@ -481,6 +481,19 @@ fn members_share_room_for_what_they_bring_along() {
         let token = w.join_with_metadata("", None, many.collect(), false);
         assert_eq!(w.joined(token).error, error);
     }
+    let line = w.coordinator.ctx.limit_log.take_line().unwrap();
+    assert!(line.contains("all groups on a broker may take 256 MiB"), "{line}");
+}
+
+#[test]
+fn record_that_is_too_large_is_logged_once() {
+    let mut w = World::quick();
+    w.fail_appends = Some(ErrorCode::MESSAGE_TOO_LARGE);
+    let lines = [1, 2].map(|offset| {
+        assert_eq!(w.commit("", -1, offset), ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
+        w.coordinator.ctx.limit_log.take_line()
+    });
+    assert_matches!(&lines, [Some(line), None] if line.contains("group g. ") && line.contains("64 MiB"));
 }
 
 #[test]

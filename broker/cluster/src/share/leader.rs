@@ -6,7 +6,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use broker_common::ids::LeaderEpoch;
+use broker_storage::limits::{Limit, LimitLog};
 use proto::kafka::ErrorCode;
+use proto_runtime::format::text;
 
 use super::effect::{
     AckBatch, AcquireLimit, Acquired, Effect, LogSlice, OpenedState, PartitionKey, Position,
@@ -47,7 +49,9 @@ pub struct ShareLeader {
     max_sessions: usize,
     session_count: usize,
     session_partition_count: usize,
+    pub(super) max_states: usize,
     state_count: usize,
+    pub(super) limit_log: LimitLog,
 }
 
 impl ShareLeader {
@@ -59,7 +63,9 @@ impl ShareLeader {
             max_sessions,
             session_count: 0,
             session_partition_count: 0,
+            max_states: MAX_STATES,
             state_count: 0,
+            limit_log: LimitLog::default(),
         }
     }
 
@@ -91,7 +97,7 @@ impl ShareLeader {
     fn check_invariants(&self) {
         debug_assert!(self.session_count <= self.max_sessions);
         debug_assert!(self.session_partition_count <= MAX_SESSION_PARTITIONS);
-        debug_assert!(self.state_count <= MAX_STATES);
+        debug_assert!(self.state_count <= self.max_states);
         if self.groups.len().max(self.session_count) > MAX_CHECKED_ITEMS {
             return;
         }
@@ -197,10 +203,9 @@ impl ShareLeader {
         self.session_partition_count -= before;
         if added.len() > room {
             self.close(now_ms, &id);
-            let why = format!(
-                "The share sessions of a broker have at most {MAX_SESSION_PARTITIONS} partitions."
-            );
-            return Err(Refusal::new(ErrorCode::SHARE_SESSION_LIMIT_REACHED, why));
+            let limit = Limit::ShareSessionPartitions(MAX_SESSION_PARTITIONS);
+            self.report_limit(limit, &id, now_ms);
+            return Err(limit.to_refusal(ErrorCode::SHARE_SESSION_LIMIT_REACHED));
         }
 
         // the group may have been empty and reset before this member joined
@@ -208,6 +213,11 @@ impl ShareLeader {
             self.update(now_ms, &id.group, key, SharePartition::store);
         }
         Ok(id)
+    }
+
+    fn report_limit(&self, limit: Limit, id: &SessionId, now_ms: u64) {
+        let subject = format_args!("share group {}", text::format_name(&id.group));
+        self.limit_log.report(limit, subject, now_ms);
     }
 
     fn session_id(&self, request: &SessionRequest) -> Option<SessionId> {
@@ -305,7 +315,8 @@ impl ShareLeader {
         let group = self.groups.get_mut(&id.group)?;
         group.session(id)?;
         if let Entry::Vacant(entry) = group.partitions.entry(key) {
-            if self.state_count >= MAX_STATES {
+            if self.state_count >= self.max_states {
+                self.report_limit(Limit::ShareGroupPartitions(self.max_states), id, now_ms);
                 return Some(Position::OverLimit);
             }
             self.state_count += 1;
@@ -317,8 +328,7 @@ impl ShareLeader {
 
     /// Returns the refusal that goes with [`Position::OverLimit`].
     pub fn over_limit_refusal() -> Refusal {
-        let why = format!("A broker serves at most {MAX_STATES} partitions of share groups.");
-        Refusal::new(ErrorCode::UNKNOWN_SERVER_ERROR, why)
+        Limit::ShareGroupPartitions(MAX_STATES).to_refusal(ErrorCode::UNKNOWN_SERVER_ERROR)
     }
 
     /// Sets the start offset of a partition at [`Position::WithoutStart`].

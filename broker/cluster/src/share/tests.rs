@@ -459,8 +459,24 @@ fn sessions_have_a_limit_of_partitions() {
     let request = SessionRequest { added: &keys, ..rig.request("a", OPENING_EPOCH) };
     let refused = rig.leader.begin(0, request).unwrap_err();
     assert_eq!(refused.code, ErrorCode::SHARE_SESSION_LIMIT_REACHED);
+    assert!(refused.text().contains("at most 200000 partitions"), "{refused:?}");
+    let line = format!("Limit reached for share group g. {}", refused.text());
+    assert_eq!(rig.leader.limit_log.take_line(), Some(line));
     assert!(rig.leader.is_empty());
     rig.open("a");
+}
+
+#[test]
+fn limit_of_states_is_logged_once() {
+    let mut rig = Rig::new(&[1]);
+    rig.leader.max_states = 0;
+    let a = rig.open("a");
+    let line = rig.leader.limit_log.take_line().unwrap();
+    assert!(line.contains("at most 0 partitions of share groups"), "{line}");
+
+    assert_eq!(rig.position(&a), Position::OverLimit);
+    assert_eq!(rig.leader.limit_log.take_line(), None);
+    assert!(ShareLeader::over_limit_refusal().text().contains("at most 100000 partitions"));
 }
 
 #[test]

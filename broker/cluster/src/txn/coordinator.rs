@@ -7,12 +7,14 @@ use std::sync::Arc;
 use broker_common::clock::AgeClock;
 use broker_common::ids::LeaderEpoch;
 use broker_common::names::TopicPartition;
+use broker_storage::limits::{Limit, LimitLog};
 use broker_storage::metadata::TRANSACTIONS_TOPIC;
 use broker_storage::mutants::{self, Mutant};
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
 use proto::kafka::encode::EncodeError;
 use proto::kafka::internal::StoredError;
+use proto_runtime::format::text;
 
 use super::effect::{
     AppendId, Config, Content, Effect, InitRequest, Markers, Now, Order, Producer, Reply, Token,
@@ -89,6 +91,9 @@ pub struct TransactionCoordinator {
     pub(super) transactions: BTreeMap<Arc<str>, Transaction>,
     pub(super) timers: Timers<Timer>,
     pub(super) out: Outbox<Self, Then>,
+    pub(super) max_ids: usize,
+    pub(super) max_id_bytes: usize,
+    pub(super) limit_log: LimitLog,
 }
 
 impl std::fmt::Debug for TransactionCoordinator {
@@ -107,6 +112,9 @@ impl TransactionCoordinator {
             transactions: BTreeMap::new(),
             timers: Timers::default(),
             out: Outbox::default(),
+            max_ids: MAX_IDS,
+            max_id_bytes: LONG_IDS_MAX,
+            limit_log: LimitLog::default(),
         };
         coordinator.schedule_timeout_check();
         coordinator.schedule_expiry_check();
@@ -187,7 +195,9 @@ impl TransactionCoordinator {
         let partition = self.partitions.owned_partition_for(id)?;
         let now_ms = self.now.wall_ms;
         if !self.transactions.contains_key(id) {
-            if !self.has_room_for(id) {
+            if let Some(limit) = self.find_reached_limit(id) {
+                let subject = format_args!("transactional id {}", text::format_name(id));
+                self.limit_log.report(limit, subject, self.now.mono_ms);
                 return Err(ErrorCode::COORDINATOR_NOT_AVAILABLE);
             }
             // none at the moment: clients ask again
@@ -220,12 +230,15 @@ impl TransactionCoordinator {
         Ok(())
     }
 
-    /// Whether there is memory for a new transactional id, which stays until it expires, by default
-    /// after a week.
-    fn has_room_for(&self, id: &str) -> bool {
-        let is_short = id.len() < LONG_ID;
+    /// Returns the limit that refuses a new transactional id. An id stays until it expires, by default after a week.
+    fn find_reached_limit(&self, id: &str) -> Option<Limit> {
+        if self.transactions.len() >= self.max_ids {
+            return Some(Limit::TransactionalIds(self.max_ids));
+        }
+
         let held = || self.transactions.keys().map(|id| id.len()).sum::<usize>();
-        self.transactions.len() < MAX_IDS && (is_short || held() <= LONG_IDS_MAX)
+        let is_too_long = id.len() >= LONG_ID && held() > self.max_id_bytes;
+        is_too_long.then_some(Limit::TransactionalIdBytes(self.max_id_bytes))
     }
 
     // ---- partitions of a transaction ----

@@ -522,3 +522,22 @@ fn transactional_ids_do_not_expire_by_a_jump_of_the_clock() {
         assert_eq!(w.coordinator.list(w.now, &Filter::default()).unwrap().len(), left);
     }
 }
+
+#[test]
+fn limits_of_transactional_ids_are_logged_once() {
+    let mut w = World::new();
+    w.init(None).unwrap();
+    w.coordinator.max_id_bytes = 0;
+    let long = InitRequest { transactional_id: id(&"b".repeat(256)), ..init(60_000, None) };
+    for (max_ids, reason) in [(2, "ids of a broker may take"), (1, "at most 1 transactional ids")] {
+        w.coordinator.max_ids = max_ids;
+        let [first, second] = [1, 2].map(|_| {
+            assert_eq!(w.init_with(&long, Some(8)), Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
+            w.coordinator.limit_log.take_line()
+        });
+        let line = first.unwrap();
+        assert!(line.contains("transactional id bbb") && line.contains(reason), "{line}");
+        assert_eq!(second, None);
+    }
+    w.init(None).unwrap();
+}

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use proto_runtime::sync::Mutex;
 
 use super::session::{NO_SESSION, Session};
+use crate::limits::{Limit, LimitLog};
 
 /// A session that was idle for this long may be evicted by any other (`MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 pub(super) const EVICTION_MS: u64 = 120_000;
 /// Partitions in all sessions together, about 400 bytes each with their standing reads, and the name of a topic that is not
 /// known. A client whose partitions do not fit gets no session, and lists them in every fetch.
-const PARTITIONS: usize = 1 << 20;
+const PARTITIONS: usize = 1_000_000;
 
 /// Cache entry: the facts about a session that eviction needs.
 #[derive(Debug)]
@@ -38,6 +39,7 @@ pub(super) struct Cache {
     evictable_by_privileged: BTreeSet<(bool, usize, i32)>,
     /// sessions that had to go for others
     pub(super) evictions: u64,
+    pub(super) limit_log: LimitLog,
 }
 
 impl Cache {
@@ -51,6 +53,7 @@ impl Cache {
             evictable_by_all: BTreeSet::new(),
             evictable_by_privileged: BTreeSet::new(),
             evictions: 0,
+            limit_log: LimitLog::default(),
         }
     }
 
@@ -99,6 +102,7 @@ impl Cache {
         let partitions = self.partitions - entry.size + size;
         if partitions > self.most_partitions {
             self.remove(id);
+            self.report_limit(size, now_ms);
             return false;
         }
 
@@ -122,16 +126,23 @@ impl Cache {
         true
     }
 
+    fn report_limit(&self, size: usize, now_ms: u64) {
+        let limit = Limit::FetchSessionPartitions(self.most_partitions);
+        self.limit_log.report(limit, format_args!("a fetch of {size} partitions"), now_ms);
+    }
+
     /// Makes room for one more session. Evicts an idle session first, then one of lower priority: followers rank above
     /// consumers, and many partitions above few.
     pub(super) fn make_room(&mut self, now_ms: u64, privileged: bool, size: usize) -> bool {
         if size > self.most_partitions {
+            self.report_limit(size, now_ms);
             return false;
         }
 
         while self.partitions + size > self.most_partitions {
             let idle = |(used_ms, _): &&(u64, i32)| now_ms.saturating_sub(*used_ms) > EVICTION_MS;
             let Some(&(_, oldest)) = self.last_used.first().filter(idle) else {
+                self.report_limit(size, now_ms);
                 return false;
             };
             self.remove(oldest);

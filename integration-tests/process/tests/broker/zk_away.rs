@@ -192,6 +192,9 @@ fn requests_are_answered_in_time_and_all_works_when_it_is_back() {
     assert_eq!(broker.append("kept", batch()).error_code, ErrorCode::NONE);
     assert_eq!(broker.read_to_end("kept", 0).len(), 1);
 
+    wait_until("the limit's line", || {
+        process.log().contains("Limit reached for an admin request.")
+    });
     let zookeeper = config.start_ours();
     wait_until("ZooKeeper to be back", || process.log().contains("ZooKeeper is back"));
     let changed = changer.receive::<steps::IncrementalAlterConfigsRequest>(1).unwrap();

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use broker_storage::limits::Limit;
 use broker_storage::metadata::ClusterImage;
 use bytes::Bytes;
 use proto::kafka::ErrorCode;
@@ -65,9 +66,9 @@ impl GroupCoordinator {
         let group = self.groups.get(group_id).and_then(|group| group.server_assigned());
         let bytes = group.map_or(0, |group| group.measure_subscriptions(budget.has_matches));
         budget.bytes = budget.bytes.checked_sub(bytes).ok_or_else(|| {
-            let limit = MAX_DESCRIBED_BYTES >> 20;
-            let message = format!("The subscriptions in one answer may take {limit} MiB.");
-            Refusal::new(ErrorCode::MESSAGE_TOO_LARGE, message)
+            let limit = Limit::DescribedBytes(MAX_DESCRIBED_BYTES);
+            self.ctx.report_limit(limit, group_id);
+            limit.to_refusal(ErrorCode::MESSAGE_TOO_LARGE)
         })?;
         Ok(())
     }

@@ -72,7 +72,7 @@ impl ServerAssignedGroup {
         }
 
         // The last check precedes the first change: a refused heartbeat leaves the members as they were.
-        self.reserve_record(request, 0, &ctx.topics)?;
+        self.reserve_record(request, 0, ctx)?;
         let is_new = request.epoch == JOIN_EPOCH && self.admit(id, instance_id, ctx);
         let unknown = || Refusal::from(ErrorCode::UNKNOWN_MEMBER_ID);
         let member = self.members.get_mut(id).ok_or_else(unknown)?;

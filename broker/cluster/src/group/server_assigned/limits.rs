@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use broker_storage::limits::Limit;
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::ErrorCode;
 
@@ -11,6 +12,7 @@ use super::member::{MEMBER_BYTES, Member, PARTITION_BYTES, TOPIC_BYTES};
 use super::requests::{HeartbeatRequest, JOIN_EPOCH, Refusal};
 use super::state::ServerAssignedGroup;
 use super::stored::record_bytes;
+use crate::group::context::GroupContext;
 use crate::group::coordinator::{GroupCoordinator, MEMBERS_MAX};
 use crate::group::effect::GroupKind;
 use crate::group::state::Group;
@@ -67,8 +69,9 @@ impl ServerAssignedGroup {
         &mut self,
         request: &HeartbeatRequest,
         extra_bytes: usize,
-        metadata: &ClusterImage,
+        ctx: &GroupContext,
     ) -> Result<(), Refusal> {
+        let metadata = &*ctx.topics;
         if request.member_id.len() > MAX_ID_BYTES {
             return Err(ErrorCode::INVALID_REQUEST.into());
         }
@@ -97,11 +100,9 @@ impl ServerAssignedGroup {
         }
 
         if is_too_large(self) {
-            let message = format!(
-                "The subscriptions and assignments of a group may take {} MiB. Divide its topics among several groups.",
-                limit >> 20
-            );
-            return Err(Refusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
+            let limit = Limit::GroupRecordBytes(limit);
+            ctx.report_limit(limit, &self.id);
+            return Err(limit.to_refusal(ErrorCode::GROUP_MAX_SIZE_REACHED));
         }
 
         self.writes.record_bytes += growth;
@@ -152,10 +153,8 @@ impl GroupCoordinator {
             return Ok(());
         }
 
-        let message = format!(
-            "The members of all groups on this broker may take {} MiB of memory.",
-            MEMBERS_MAX >> 20
-        );
-        Err(Refusal::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+        let limit = Limit::MemberBytes(MEMBERS_MAX);
+        self.ctx.report_limit(limit, &request.group_id);
+        Err(limit.to_refusal(ErrorCode::GROUP_MAX_SIZE_REACHED))
     }
 }

@@ -209,7 +209,7 @@ impl ServerAssignedGroup {
             known.iter().flat_map(|one| &one.protocols).map(|name| name.len() + 2).sum();
         let name_bytes: usize = request.protocols.iter().map(|(name, _)| name.len() + 2).sum();
         let reserved =
-            self.reserve_record(&as_heartbeat, name_bytes.saturating_sub(known_bytes), &ctx.topics);
+            self.reserve_record(&as_heartbeat, name_bytes.saturating_sub(known_bytes), ctx);
         reserved.map_err(|refusal| refusal.code)?;
         if request.member_id.is_empty() && request.require_known_member_id {
             ctx.reply_join(token, &id, ErrorCode::MEMBER_ID_REQUIRED);

@@ -1,7 +1,8 @@
-//! The parts that requests of each subject use: their client, quotas, order, time limits and threads.
+//! The parts that requests of each subject use: their client, quotas, order, limits and threads.
 
 pub(super) mod admin_order;
 pub(super) mod clients;
+pub(super) mod limits;
 pub(super) mod offload;
 pub(super) mod peer;
 pub(super) mod side_by_side;

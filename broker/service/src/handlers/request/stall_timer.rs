@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_common::java_errors::explain;
+use broker_storage::limits::Limit;
 use proto::kafka::{ErrorCode, Refusal};
 use proto_runtime::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::limits::report_limit;
 use crate::handlers::Peer;
 
 /// Timeout of the work for which no client waits: an automatic creation, or a request whose connection is closed.
@@ -79,6 +81,7 @@ impl StallTimer {
             if self.client.as_ref().is_some_and(|client| client.is_connected()) {
                 *self.deadline() = Instant::now() + self.limit;
             } else if *self.deadline() == deadline {
+                report_limit(self.to_limit(), "an admin request");
                 return Err(self.refusal());
             }
         }
@@ -125,14 +128,11 @@ impl StallTimer {
 
     fn refusal(&self) -> Refusal {
         let code = ErrorCode::REQUEST_TIMED_OUT;
-        let why = explain(
-            code,
-            format_args!(
-                "ZooKeeper has not answered the broker within {} ms; what was asked may still be done when it is back",
-                self.limit.as_millis()
-            ),
-        );
-        Refusal::new(code, why)
+        Refusal::new(code, explain(code, self.to_limit()))
+    }
+
+    fn to_limit(&self) -> Limit {
+        Limit::AdminStallMs(self.limit.as_millis())
     }
 }
 

@@ -5,10 +5,12 @@
 use std::collections::BTreeMap;
 
 use broker_common::assign::{self, AssignError, Candidate, Start};
+use broker_storage::limits::Limit;
 use broker_storage::metadata::ClusterImage;
 use proto::kafka::{ErrorCode, Refusal};
 
 use super::MAX_PARTITIONS;
+use crate::handlers::request::limits::report_limit;
 use crate::service::Broker;
 
 /// The brokers that may get new replicas.
@@ -88,8 +90,9 @@ fn assign_to_live(
 ) -> Result<BTreeMap<i32, Vec<i32>>, Refusal> {
     let all = first.saturating_add(partitions);
     if all > MAX_PARTITIONS {
-        let why = format!("A topic has {MAX_PARTITIONS} partitions at most, not {all}.");
-        return Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, why));
+        let limit = Limit::TopicPartitions(MAX_PARTITIONS);
+        report_limit(limit, format_args!("a topic of {all} partitions"));
+        return Err(limit.to_refusal(ErrorCode::INVALID_PARTITIONS));
     }
 
     let candidates: Vec<Candidate> = image

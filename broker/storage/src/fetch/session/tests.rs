@@ -212,9 +212,12 @@ fn sessions_share_room_for_partitions() {
     let first = open(&sessions, 0, 6, false);
     assert_ne!(first, NO_SESSION);
     assert_eq!(open(&sessions, 0, 5, false), NO_SESSION);
+    let line = sessions.cache.lock().limit_log.take_line().unwrap();
+    assert!(line.contains("a fetch of 5 partitions") && line.contains("at most 10 "), "{line}");
     let second = open(&sessions, 0, 4, false);
     assert_ne!(second, NO_SESSION);
     assert!(!sessions.cache.lock().touch(second, 5, 1), "it grew too large");
+    assert_eq!(sessions.cache.lock().limit_log.take_line(), None, "once a minute");
     assert_eq!(sessions.count(), (1, 6));
     assert_ne!(open(&sessions, EVICTION_MS + 1, 10, false), NO_SESSION);
     assert_eq!(sessions.count(), (1, 10));

@@ -53,8 +53,8 @@ const BROKER_COMMON_LAYERS: [&str; 21] = [
 ];
 
 /// The modules of the broker's storage, lowest first: each uses those before it only.
-const BROKER_STORAGE_LAYERS: [&str; 8] =
-    ["mutants", "threads", "metadata", "metrics", "partition", "log", "shard", "fetch"];
+const BROKER_STORAGE_LAYERS: [&str; 9] =
+    ["mutants", "threads", "limits", "metadata", "metrics", "partition", "log", "shard", "fetch"];
 
 /// The modules of the broker, lowest first: each uses those before it only.
 const BROKER_LAYERS: [&str; 21] = [

@@ -142,6 +142,8 @@ fn new_topics_refuse_only_members_that_join() {
     w.wait(8000);
     assert_eq!(w.ask(&megabytes(9, beat("a", 2))), assigned(3, &[]));
     assert_eq!(w.ask(&join("b")), Err(ErrorCode::GROUP_MAX_SIZE_REACHED));
+    let line = w.coordinator.ctx.limit_log.take_line().unwrap();
+    assert!(line.contains("group g. ") && line.contains("a group may take 8 MiB"), "{line}");
     assert_eq!(w.ask(&megabytes(17, beat("a", 3))), Ok((3, None)));
 }
 
@@ -160,8 +162,10 @@ fn description_shares_subscriptions_and_has_a_budget() {
         }
         let refusal = coordinator.reserve_answer("g", &mut budget).unwrap_err();
         assert_eq!(refusal.code, ErrorCode::MESSAGE_TOO_LARGE);
+        assert!(refusal.text().contains("one answer may take 64 MiB"), "{refusal:?}");
         coordinator.reserve_answer("other", &mut budget).unwrap();
     }
+    assert!(coordinator.ctx.limit_log.take_line().unwrap().contains("one answer may take 64 MiB"));
 }
 
 #[test]

@@ -26,6 +26,7 @@ use tracing::{debug, info};
 
 use super::gaps::RequestNumber;
 use super::{check_allowed, leader_of};
+use crate::handlers::request::limits::report_limit;
 use crate::handlers::request::offload;
 use crate::handlers::security::access::DeniedNames;
 use crate::handlers::{Answer, Call, Handled, transactions};
@@ -447,6 +448,10 @@ impl Produce {
                 set_error(answer, error, appended.offsets.log_start);
                 let address = self.call.peer.address;
                 debug!("produce of {address} to partition {index}: {error}");
+                if let Some(limit) = error.limit() {
+                    let topic = &self.response.responses[self.at[at].topic].name;
+                    report_limit(limit, format_args!("producer {address} in {topic}-{index}"));
+                }
             }
         }
     }
@@ -561,13 +566,17 @@ fn set_error(answer: &mut PartitionProduceResponse, error: &LogError, log_start:
         answer.log_start_offset = log_start;
     }
 
+    // Java's text for the code would blame the replicas.
+    if let Some(limit) = error.limit() {
+        answer.error_message = Some(Str::from(limit.to_string()));
+        return;
+    }
+
     let records = error.record_errors();
     // the reason is what a producer can tell its user, though Java's broker leaves them out
     let has_reason =
         matches!(error, LogError::NotEnoughReplicas { .. } | LogError::DiskFull { .. });
-    let is_own_limit =
-        matches!(error, LogError::Records(proto::records::RecordsError::TooLarge { .. }));
-    if records.is_empty() && !has_reason && !is_own_limit {
+    if records.is_empty() && !has_reason {
         return;
     }
 
@@ -607,5 +616,18 @@ fn add_current_leaders(response: &mut ProduceResponse, image: &ClusterImage, lis
                 });
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn limit_of_producer_ids_does_not_blame_the_replicas() {
+        let mut answer = PartitionProduceResponse::default();
+        set_error(&mut answer, &LogError::TooManyProducers { limit: 7 }, 0);
+        assert_eq!(answer.error_code, ErrorCode::NOT_ENOUGH_REPLICAS);
+        assert!(answer.error_message.unwrap().starts_with("A broker keeps at most 7 producer ids"));
     }
 }

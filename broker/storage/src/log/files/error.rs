@@ -9,6 +9,7 @@ use proto::records::{Fault, RecordError, RecordsError};
 use super::decompression_cost::Search;
 use super::file::NotCached;
 use super::missing::{MissingRecords, RepairState};
+use crate::limits::Limit;
 
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
@@ -63,10 +64,8 @@ pub enum LogError {
     #[error("the disk of broker {broker} is full")]
     DiskFull { broker: BrokerId },
     /// NOT_ENOUGH_REPLICAS, with which all clients try again: nothing was written, and others expire
-    #[error(
-        "{partition} cannot get to know another producer: this broker knows too many that are active"
-    )]
-    TooManyProducers { partition: String },
+    #[error("{}", Limit::ProducerIds(*limit))]
+    TooManyProducers { limit: usize },
     /// A follower's fetch of a broker that has no replica, as far as this one knows: UNKNOWN_LEADER_EPOCH where
     /// the follower may know more, else NOT_LEADER_OR_FOLLOWER
     #[error("Broker {broker} fetches {partition} and is not one of its replicas")]
@@ -143,6 +142,17 @@ impl LogError {
             Self::Io(_) | Self::Poisoned { .. } | Self::Offline { .. } | Self::Damaged(_) => {
                 ErrorCode::KAFKA_STORAGE_ERROR
             }
+        }
+    }
+
+    /// Returns the broker's own limit that has refused the records, if there is one.
+    pub fn limit(&self) -> Option<Limit> {
+        match self {
+            Self::TooManyProducers { limit } => Some(Limit::ProducerIds(*limit)),
+            Self::Records(RecordsError::TooLarge { limit }) => {
+                Some(Limit::DecompressedBytes(*limit))
+            }
+            _ => None,
         }
     }
 

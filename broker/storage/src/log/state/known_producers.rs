@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use crate::limits::{Limit, LimitLog};
+
 /// A producer that wrote to a partition within this time may still repeat what it has sent there: it is known for as
 /// long at least.
 pub(in crate::log) const ACTIVE_MS: i64 = 3_600_000;
@@ -13,6 +15,7 @@ pub(in crate::log) const ACTIVE_MS: i64 = 3_600_000;
 pub struct KnownProducers {
     count: AtomicUsize,
     most: usize,
+    limit_log: LimitLog,
 }
 
 impl Default for KnownProducers {
@@ -23,15 +26,19 @@ impl Default for KnownProducers {
 
 impl KnownProducers {
     /// About a gigabyte.
-    pub const MAX_PRODUCERS: usize = 4_000_000;
+    const MAX_PRODUCERS: usize = 4_000_000;
 
     pub fn new(most: usize) -> Self {
         let count = AtomicUsize::new(0);
-        Self { count, most }
+        Self { count, most, limit_log: LimitLog::default() }
     }
 
     fn count(&self) -> usize {
         self.count.load(Ordering::Acquire)
+    }
+
+    pub(in crate::log) fn limit(&self) -> usize {
+        self.most
     }
 
     /// Whether a partition may get to know one more.
@@ -41,7 +48,17 @@ impl KnownProducers {
 
     /// Returns whether more than a quarter of the limit is used. Inactive producers then expire sooner.
     pub fn is_crowded(&self) -> bool {
-        self.count() > self.most / 4
+        self.count() > self.crowded_above()
+    }
+
+    fn crowded_above(&self) -> usize {
+        self.most / 4
+    }
+
+    /// Warns, at most once a minute, that inactive producers expire sooner.
+    pub fn report_crowding(&self, now_ms: u64) {
+        let limit = Limit::IdleProducerIds(self.crowded_above());
+        self.limit_log.report(limit, "idle producers", now_ms);
     }
 
     /// Expiry of an inactive producer, for a given `producer.id.expiration.ms`.
@@ -105,6 +122,8 @@ mod tests {
         assert!(!all.has_room());
         assert_eq!(all.expiration_ms(ACTIVE_MS * 24), ACTIVE_MS);
         assert_eq!(all.expiration_ms(1000), 1000);
+        all.report_crowding(0);
+        assert!(all.limit_log.take_line().unwrap().contains("more than 2 producer ids"));
         drop(one);
         two.set(1);
         assert_eq!(all.count(), 1);

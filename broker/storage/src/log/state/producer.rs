@@ -210,7 +210,7 @@ impl ProducerState {
         let none = Producer::default();
         let known = self.producers.get(&batch.producer_id);
         if known.is_none() && origin == Origin::Client && !self.share.all().has_room() {
-            return Err(LogError::TooManyProducers { partition: self.partition.clone() });
+            return Err(LogError::TooManyProducers { limit: self.share.all().limit() });
         }
 
         let known = known.unwrap_or(&none);
@@ -619,6 +619,7 @@ mod tests {
         other.producer_id = 10;
         let refused = s.check(&other, None, Origin::Client);
         assert_matches!(refused, Err(LogError::TooManyProducers { .. }));
+        assert_eq!(refused.unwrap_err().limit(), Some(crate::limits::Limit::ProducerIds(1)));
         let next = batch(1, 0, 1, 1, false);
         assert_eq!(s.check(&next, None, Origin::Client).unwrap(), None);
         s.expire(now + ACTIVE_MS, day);

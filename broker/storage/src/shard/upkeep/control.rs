@@ -12,7 +12,7 @@ use proto_runtime::process::clock::now_ms;
 use tokio::sync::oneshot;
 
 use super::set_aside::SetAsideWatch;
-use crate::log::{KnownProducers, checkpoint, file};
+use crate::log::{checkpoint, file};
 use crate::shard::disk::checkpoints::{Written, collect_checkpoints, write_checkpoints};
 use crate::shard::disk::removal::{Removal, Removals};
 use crate::shard::disk::resume_points;
@@ -206,6 +206,7 @@ struct Control<'a> {
     shards: &'a Shards,
     settings: &'a LogManagerSettings,
     timers: Timers,
+    started: Instant,
     last_retention: Option<Instant>,
     written: Written<'a>,
     set_aside: SetAsideWatch,
@@ -227,6 +228,7 @@ pub(in crate::shard) fn run_control_loop(
         shards,
         settings,
         timers: Timers::new(settings, space.is_enabled()),
+        started: Instant::now(),
         last_retention: None,
         set_aside: SetAsideWatch::new(settings.set_aside),
         written: Written::new(settings.notes_commits.then_some(shards)),
@@ -376,12 +378,8 @@ impl Control<'_> {
             send_to_all(self.shards, || Command::ExpireProducers);
         }
 
-        if is_crowded && !producers.has_room() {
-            tracing::warn!(
-                "The partitions of this broker know {} producers that wrote within the hour, which is the most: new ones \
-                 are refused (NOT_ENOUGH_REPLICAS) and try again. Does a client make a new producer for each record?",
-                KnownProducers::MAX_PRODUCERS
-            );
+        if is_crowded {
+            producers.report_crowding(now.duration_since(self.started).as_millis() as u64);
         }
     }
 

@@ -8,11 +8,12 @@ use bytes::Bytes;
 use harness::broker::{BrokerConfig, Cluster, Load, RawKafka, produce};
 use harness::proc::wait_until;
 use harness::zk::{Kind, ZkConfig};
+use proto::kafka::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use proto::kafka::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 use proto::kafka::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use proto::kafka::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 use proto::kafka::{ErrorCode, Str};
-use proto::records::{BatchBuilder, BatchOptions};
+use proto::records::{BatchBuilder, BatchOptions, Compression};
 
 fn record() -> Bytes {
     let mut batch = BatchBuilder::new(BatchOptions::default());
@@ -80,6 +81,64 @@ fn a_group_of_two_thousand_members_becomes_stable() {
         let synced = member.receive::<SyncGroupRequest>(3).unwrap();
         assert_eq!(synced.error_code, ErrorCode::NONE);
         assert_eq!(synced.assignment.len(), 500);
+    }
+}
+
+fn create_topics(count: usize, num_partitions: i32) -> CreateTopicsRequest {
+    let topics = (0..count).map(|number| CreatableTopic {
+        name: format!("new-{number}").into(),
+        num_partitions,
+        replication_factor: 1,
+        ..Default::default()
+    });
+    CreateTopicsRequest { topics: topics.collect(), timeout_ms: 600_000, ..Default::default() }
+}
+
+#[test]
+fn limit_is_named_in_each_answer_and_once_in_the_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = ZkConfig::new(&dir.path().join("zk")).start_ours();
+    let connect = server.connect_string();
+    let config = BrokerConfig::new(&dir.path().join("kafka"), 1, &connect, &["num.partitions=101"]);
+    let broker = config.start();
+    let mut client = RawKafka::connect(config.addr()).unwrap();
+    wait_until("the controller", || {
+        client.call(5, &create_topics(1, 1)).unwrap().topics[0].error_code == ErrorCode::NONE
+    });
+
+    let mut too_large = create_topics(1, 100_001);
+    too_large.topics[0].name = "large".into();
+    let refusals = [
+        (create_topics(10_001, 1), ErrorCode::POLICY_VIOLATION, "at most 10000 topics"),
+        (create_topics(10_000, -1), ErrorCode::POLICY_VIOLATION, "at most 1000000 partitions"),
+        (too_large, ErrorCode::INVALID_PARTITIONS, "at most 100000 partitions"),
+    ];
+    for (request, code, reason) in refusals.iter().chain(&refusals) {
+        for topic in client.call(5, request).unwrap().topics {
+            assert_eq!(topic.error_code, *code, "{topic:?}");
+            assert!(topic.error_message.unwrap().contains(reason));
+        }
+    }
+
+    let options = BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() };
+    let mut batch = BatchBuilder::new(options);
+    batch.append(1000, None, Some(&vec![0; 129 << 20]), std::iter::empty());
+    let request = produce("new-0", 1, batch.build().unwrap());
+    for _ in 0..2 {
+        let answer =
+            client.call(8, &request).unwrap().responses.remove(0).partition_responses.remove(0);
+        assert_eq!(answer.error_code, ErrorCode::MESSAGE_TOO_LARGE);
+        assert!(answer.error_message.unwrap().contains("may decompress to at most"));
+    }
+
+    // The log keeps the order of its lines.
+    let mut last = request.clone();
+    last.acks = 0;
+    client.send(8, &last).unwrap();
+    wait_until("the last line", || broker.log().contains("acks=0"));
+    let log = broker.log();
+    for reason in refusals.iter().map(|(.., reason)| *reason).chain(["may decompress to at most"]) {
+        assert_eq!(log.matches(reason).count(), 1, "{reason}: {log}");
     }
 }
 

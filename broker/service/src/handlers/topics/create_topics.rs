@@ -8,6 +8,7 @@ use broker_common::config::{TopicConfig, TopicOverrides};
 use broker_common::java_errors::format_collection;
 use broker_common::security::{Operation, ResourceType};
 use broker_common::zk::json::TopicAssignment;
+use broker_storage::limits::Limit;
 use broker_storage::metadata::{ClusterImage, metric_name};
 use proto::kafka::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
@@ -17,6 +18,7 @@ use proto::kafka::{ErrorCode, Refusal, Str};
 use proto_runtime::sync::{Mutex, MutexGuard};
 
 use super::placement::Placement;
+use crate::handlers::request::limits::report_limit;
 use crate::handlers::request::side_by_side::join_each;
 use crate::handlers::request::stall_timer::StallTimer;
 use crate::handlers::topics;
@@ -88,9 +90,8 @@ fn admit_topics(call: &Call, request: &CreateTopicsRequest) -> Vec<Result<(), Re
     let denied = call.denied_names(Operation::Create, ResourceType::Topic, names);
 
     let mut admissions = Vec::with_capacity(request.topics.len());
-    let mut partitions = 0;
+    let reached_limit = find_reached_limit(request, call.broker.config().num_partitions);
     for topic in &request.topics {
-        partitions += usize::try_from(topic.num_partitions).unwrap_or(0);
         admissions.push(if !is_controller {
             Err(Refusal::from(ErrorCode::NOT_CONTROLLER))
         } else if &*topic.name == topics::KRAFT_TOPIC {
@@ -102,21 +103,32 @@ fn admit_topics(call: &Call, request: &CreateTopicsRequest) -> Vec<Result<(), Re
         } else if denied.contains(&topic.name) {
             let why = "Authorization failed.".to_owned();
             Err(Refusal::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, why))
-        } else if admissions.len() >= topics::MAX_TOPICS_AT_ONCE {
-            let most = topics::MAX_TOPICS_AT_ONCE;
-            let why =
-                format!("A request makes {most} topics at most; ask for the rest in another.");
-            Err(Refusal::new(ErrorCode::INVALID_REQUEST, why))
-        } else if partitions > topics::MAX_PARTITIONS_AT_ONCE {
-            let most = topics::MAX_PARTITIONS_AT_ONCE;
-            let why =
-                format!("A request makes {most} partitions at most; ask for the rest in another.");
-            Err(Refusal::new(ErrorCode::INVALID_PARTITIONS, why))
+        } else if let Some(limit) = reached_limit {
+            report_limit(limit, format_args!("client {}", call.peer.address));
+            Err(limit.to_refusal(ErrorCode::POLICY_VIOLATION))
         } else {
             Ok(())
         });
     }
     admissions
+}
+
+/// Returns the limit that refuses all topics of a request. Apache's KRaft controller does the same above 10,000 partitions, and its
+/// broker with ZooKeeper has no limit.
+fn find_reached_limit(request: &CreateTopicsRequest, default_partitions: i32) -> Option<Limit> {
+    if request.topics.len() > topics::MAX_TOPICS_AT_ONCE {
+        return Some(Limit::NewTopics(topics::MAX_TOPICS_AT_ONCE));
+    }
+
+    let count_partitions = |topic: &CreatableTopic| {
+        let count =
+            if topic.num_partitions == -1 { default_partitions } else { topic.num_partitions };
+        let count = usize::try_from(count).unwrap_or(0);
+        if topic.assignments.is_empty() { count } else { topic.assignments.len() }
+    };
+    let partitions = request.topics.iter().map(count_partitions).fold(0, usize::saturating_add);
+    let limit = topics::MAX_PARTITIONS_AT_ONCE;
+    (partitions > limit).then_some(Limit::NewPartitions(limit))
 }
 
 /// Returns a topic's result, and the number of its new partitions.

@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 
 /// Buffers that a thread keeps.
 const MAX_SPARE_BUFFERS: usize = 8;
@@ -33,9 +33,30 @@ impl ReadBuffer {
         if self.spare_capacity() >= more || self.bytes.try_reclaim(more) {
             return;
         }
+        if self.bytes.len() >= MAX_SPARE_BUFFER_BYTES {
+            return self.enlarge(more);
+        }
+
         let mut next = Self::with_room(self.bytes.len() + more);
         next.bytes.extend_from_slice(&self.bytes);
         std::mem::replace(self, next).return_to_pool();
+    }
+
+    /// Makes room for a read of `least` bytes. Only a buffer that has to grow for them gets room for `wanted` bytes, so
+    /// a request moves once for each doubling and not at each read.
+    pub(super) fn make_room_to_read(&mut self, least: usize, wanted: usize) {
+        if self.spare_capacity() < least {
+            self.make_room(least.max(wanted));
+        }
+    }
+
+    /// Lets the allocator extend the buffer, which it can do for a large one without a copy. `BytesMut::reserve` would
+    /// double the size, even for the last byte of a request.
+    fn enlarge(&mut self, more: usize) {
+        let mut bytes = Vec::from(std::mem::take(&mut self.bytes));
+        bytes.reserve_exact(more);
+        self.size = bytes.capacity();
+        self.bytes = Bytes::from(bytes).into();
     }
 
     /// Bytes that fit in without more room.
@@ -84,6 +105,7 @@ impl ReadBuffer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::frames;
 
     fn kept() -> usize {
         SPARE.with_borrow(Vec::len)
@@ -121,6 +143,39 @@ mod tests {
         buffer.make_room(10_000);
         assert!(buffer.spare_capacity() >= 10_000);
         assert_eq!((&first[..], &buffer.bytes[..]), (&b"what "[..], &b"came first"[..]));
+    }
+
+    /// Receives a request in pieces, as a connection does. Returns the sum of the lengths at which its buffer grew.
+    fn count_moved_bytes(size: usize, piece: usize) -> usize {
+        let prefix = i32::try_from(size).unwrap().to_be_bytes();
+        let mut sent = Vec::from(prefix);
+        sent.extend((0..=250).cycle().take(size));
+
+        let mut buffer = ReadBuffer::default();
+        let mut moved = 0;
+        for piece in sent.chunks(piece) {
+            let here = buffer.bytes.len();
+            let capacity = buffer.bytes.capacity();
+            buffer.make_room_to_read(4096, frames::bytes_to_reserve(here, size));
+            // TLS adds all that it has opened.
+            buffer.make_room(piece.len());
+            buffer.bytes.extend_from_slice(piece);
+
+            moved += if buffer.bytes.capacity() == capacity { 0 } else { here };
+            assert!(buffer.size <= (2 * here + piece.len()).max(MAX_SPARE_BUFFER_BYTES));
+        }
+        assert!(buffer.bytes == sent);
+        moved
+    }
+
+    #[test]
+    fn request_moves_in_proportion_to_its_size() {
+        for size in [100_000, 1_000_000, 10_000_000] {
+            for piece in [100, 1448, 16_384, 65_000] {
+                let moved = count_moved_bytes(size, piece);
+                assert!(moved <= 5 * size, "{size} bytes in pieces of {piece}: {moved}");
+            }
+        }
     }
 
     #[test]

@@ -203,14 +203,11 @@ impl Wire<'_> {
             }
 
             self.stream.readable().await?;
+            // as much again as is here: memory follows what was sent
+            self.received.make_room_to_read(READ_BYTES, self.received.bytes.len());
             let read = match &mut self.tls {
                 Some(tls) => tls.read(self.stream, self.received),
-                None => {
-                    // as much again as is here: memory follows what was sent
-                    let room = self.received.bytes.len().max(READ_BYTES);
-                    self.received.make_room(room);
-                    self.stream.try_read_buf(&mut self.received.bytes)
-                }
+                None => self.stream.try_read_buf(&mut self.received.bytes),
             };
 
             match read {

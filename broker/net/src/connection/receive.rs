@@ -45,11 +45,10 @@ impl Connection {
             Next::Request(size) => frames::bytes_to_reserve(here, size),
         };
         let max_ahead = self.rules.max_read_ahead.unwrap_or(usize::MAX);
-        let room =
-            missing.max(self.reach.min(max_ahead).saturating_sub(here)).max(READ_SIZE_RANGE.0);
-        self.buf.make_room(room);
+        let least = self.reach.min(max_ahead).saturating_sub(here).max(READ_SIZE_RANGE.0);
+        self.buf.make_room_to_read(least, missing);
 
-        let spare = self.buf.spare_capacity().min(room.max(max_ahead));
+        let spare = self.buf.spare_capacity().min(missing.max(least).max(max_ahead));
         match self.read_some(spare) {
             Ok(0) => {
                 self.read_closed = true;

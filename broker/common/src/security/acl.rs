@@ -239,7 +239,7 @@ impl AclEntry {
 }
 
 /// Filter of DescribeAcls and DeleteAcls. A field that is `None` or `Any` matches all.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct AclFilter {
     pub resource_type: ResourceType,
     pub pattern_type: PatternType,
@@ -274,6 +274,19 @@ impl AclFilter {
                 **name == *resource.name || *resource.name == *Resource::WILDCARD
             }
             _ => **name == *resource.name,
+        }
+    }
+
+    /// Returns the filter that finds all entries of the same resources.
+    #[must_use]
+    pub fn for_all_entries(&self) -> Self {
+        Self {
+            name: self.name.clone(),
+            principal: None,
+            host: None,
+            operation: Operation::Any,
+            permission: Permission::Any,
+            ..*self
         }
     }
 

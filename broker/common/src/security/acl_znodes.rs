@@ -1,6 +1,10 @@
 //! ACLs in ZooKeeper: `/kafka-acl/Topic/NAME`, `/kafka-acl-extended/prefixed/Topic/NAME`, and the notifications of
 //! changes for other brokers. Mirrors kafka.zk.ZkAclStore, ZkAclChangeStore and AclEntry.
 
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{AclEntry, Operation, PatternType, Permission, Principal, Resource, ResourceType};
@@ -38,18 +42,37 @@ pub fn resource_of(path: &str) -> Option<Resource> {
     })
 }
 
+/// The JSON at [`acls_path`]. Each change of one ACL writes and reads all ACLs of its resource, so the texts are borrowed.
+#[derive(Serialize, Deserialize)]
+struct StoredAcls<'a> {
+    #[serde(borrow)]
+    acls: Vec<StoredEntry<'a>>,
+    version: i64,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredEntry<'a> {
+    #[serde(borrow)]
+    principal: Cow<'a, str>,
+    #[serde(borrow)]
+    permission_type: Cow<'a, str>,
+    #[serde(borrow)]
+    host: Cow<'a, str>,
+    #[serde(borrow)]
+    operation: Cow<'a, str>,
+}
+
 /// The content of [`acls_path`].
 pub fn encode_acls(entries: &[AclEntry]) -> Vec<u8> {
-    let entry = |entry: &AclEntry| {
-        json!({
-            "principal": entry.principal.as_str(),
-            "permissionType": entry.permission.name(),
-            "host": &*entry.host,
-            "operation": entry.operation.name(),
-        })
-    };
-    let entries: Vec<Value> = entries.iter().map(entry).collect();
-    json!({ "acls": entries, "version": 1 }).to_string().into_bytes()
+    let acls = entries.iter().map(|entry| StoredEntry {
+        principal: entry.principal.as_str().into(),
+        permission_type: entry.permission.name().into(),
+        host: (&*entry.host).into(),
+        operation: entry.operation.name().into(),
+    });
+    // Texts and a number cannot fail.
+    serde_json::to_vec(&StoredAcls { acls: acls.collect(), version: 1 }).unwrap_or_default()
 }
 
 /// `None` for what is no ACL. Names of later versions become `Unknown` and match nothing.
@@ -58,23 +81,25 @@ pub fn decode_acls(data: &[u8]) -> Option<Vec<AclEntry>> {
         return Some(Vec::new());
     }
 
-    let json: Value = serde_json::from_slice(data).ok()?;
-    if json.get("version")?.as_i64() != Some(1) {
+    // Only a `Value` accepts a repeated key. The last one counts, as in Java.
+    let read_leniently = || StoredAcls::deserialize(serde_json::from_slice::<Value>(data)?);
+    let text = std::str::from_utf8(data).ok()?;
+    let stored: StoredAcls<'_> = serde_json::from_str(text).or_else(|_| read_leniently()).ok()?;
+    if stored.version != 1 {
         return None;
     }
 
-    let entry = |value: &Value| {
-        let text = |key: &str| value.get(key)?.as_str();
+    let any_host: Arc<str> = AclEntry::WILDCARD_HOST.into();
+    let entry = |entry: &StoredEntry<'_>| {
         Some(AclEntry {
-            principal: Principal::parse(text("principal")?)?,
-            host: text("host")?.into(),
-            operation: Operation::by_name(text("operation")?),
-            permission: Permission::by_name(text("permissionType")?),
+            principal: Principal::parse(&entry.principal)?,
+            host: if *entry.host == *any_host { any_host.clone() } else { (&*entry.host).into() },
+            operation: Operation::by_name(&entry.operation),
+            permission: Permission::by_name(&entry.permission_type),
         })
     };
 
-    let entries = json.get("acls")?.as_array()?;
-    let mut entries: Vec<AclEntry> = entries.iter().map(entry).collect::<Option<_>>()?;
+    let mut entries: Vec<AclEntry> = stored.acls.iter().map(entry).collect::<Option<_>>()?;
     entries.sort();
     entries.dedup();
     Some(entries)

@@ -18,6 +18,7 @@ pub struct Acls {
     by_type: HashMap<ResourceType, Named>,
 }
 
+/// The entries of a name are sorted, so those of one principal are neighbours.
 type Entries = HashTrieMapSync<Arc<str>, Arc<[AclEntry]>>;
 
 /// A pattern with its entries.
@@ -71,21 +72,22 @@ impl Named {
         self.matching_patterns(name).flat_map(|(_, _, entries)| entries)
     }
 
-    fn set(&mut self, pattern_type: PatternType, name: &Arc<str>, entries: Vec<AclEntry>) {
+    fn set(&mut self, pattern_type: PatternType, name: &Arc<str>, mut entries: Vec<AclEntry>) {
+        entries.sort();
+        entries.dedup();
         let former = self.entries(pattern_type).get(name).cloned();
         let former: &[AclEntry] = former.as_deref().unwrap_or_default();
         if *former == *entries {
             return;
         }
 
-        let before = allowing_entries(former);
-        let after = allowing_entries(&entries);
+        let is_allowing = |entry: &&AclEntry| entry.permission == Permission::Allow;
         let key = |entry: &AclEntry| (entry.clone(), pattern_type, name.clone());
-        for &entry in before.difference(&after) {
+        for entry in subtract(former, &entries).filter(is_allowing) {
             self.allowing.remove_mut(&key(entry));
         }
 
-        for &entry in after.difference(&before) {
+        for entry in subtract(&entries, former).filter(is_allowing) {
             self.allowing.insert_mut(key(entry));
         }
 
@@ -120,8 +122,32 @@ impl Named {
     }
 }
 
-fn allowing_entries(entries: &[AclEntry]) -> HashSet<&AclEntry> {
-    entries.iter().filter(|entry| entry.permission == Permission::Allow).collect()
+/// Returns the entries that are not in `others`. Both lists are sorted.
+fn subtract<'a>(
+    entries: &'a [AclEntry],
+    others: &[AclEntry],
+) -> impl Iterator<Item = &'a AclEntry> {
+    let mut others = others.iter().peekable();
+    entries.iter().filter(move |entry| {
+        while others.next_if(|other| other < entry).is_some() {}
+        others.next_if_eq(entry).is_none()
+    })
+}
+
+/// Returns the entries that name a principal.
+fn entries_of<'a>(entries: &'a [AclEntry], principal: &str) -> &'a [AclEntry] {
+    let start = entries.partition_point(|entry| entry.principal.as_str() < principal);
+    let end = entries.partition_point(|entry| entry.principal.as_str() <= principal);
+    &entries[start..end]
+}
+
+/// Returns the entries that name a principal or all principals.
+pub(super) fn entries_for<'a>(
+    entries: &'a [AclEntry],
+    principal: &Principal,
+) -> impl Iterator<Item = &'a AclEntry> + use<'a> {
+    let of_all = entries_of(entries, AclEntry::WILDCARD_PRINCIPAL);
+    entries_of(entries, principal.as_str()).iter().chain(of_all)
 }
 
 impl Acls {
@@ -135,6 +161,15 @@ impl Acls {
         let named = self.by_type.get(&resource.resource_type);
         let pattern = named.and_then(|named| named.pattern(resource.pattern_type, &resource.name));
         pattern.map_or(&[], |(_, _, entries)| entries)
+    }
+
+    /// Returns those of the sorted `entries` that a resource does not have.
+    pub fn find_new<'a>(
+        &self,
+        resource: &Resource,
+        entries: &'a [AclEntry],
+    ) -> impl Iterator<Item = &'a AclEntry> {
+        subtract(entries, self.get(resource))
     }
 
     /// Returns each entry that denies a network, with its resource, in no order.
@@ -163,6 +198,8 @@ impl Acls {
             };
             for (pattern_type, name, entries) in patterns {
                 let resource = Resource { resource_type, pattern_type, name: name.clone() };
+                let principal = filter.principal.as_deref();
+                let entries = principal.map_or(entries, |principal| entries_of(entries, principal));
                 let entries = entries.iter().filter(|one| filter.matches(&resource, one));
                 let entries: Vec<AclEntry> = entries.cloned().collect();
                 if !entries.is_empty() {
@@ -205,11 +242,13 @@ impl Authorizer {
         }
 
         let named = self.by_type(resource_type);
-        let mut entries = named.into_iter().flat_map(|named| named.matching_acls(name)).peekable();
-        if entries.peek().is_none() && self.allows_without_acl {
+        let mut patterns =
+            named.into_iter().flat_map(|named| named.matching_patterns(name)).peekable();
+        if patterns.peek().is_none() && self.allows_without_acl {
             return Operations::EVERY;
         }
 
+        let entries = patterns.flat_map(|(_, _, entries)| entries_for(entries, principal));
         let mut allowed = Operations::default();
         let mut denied = Operations::default();
         for entry in entries.filter(|entry| entry.applies_to(principal, host)) {
@@ -291,7 +330,7 @@ impl Authorizer {
         };
 
         let denies = |(_, _, entries): Pattern<'_>| {
-            entries.iter().any(|entry| {
+            entries_for(entries, principal).any(|entry| {
                 entry.permission == Permission::Deny
                     && entry.operations().contains(operation)
                     && entry.applies_to(principal, host)

@@ -5,6 +5,7 @@ mod acl;
 mod acl_znodes;
 mod authorizer;
 mod delegation_token;
+mod filter_index;
 mod mistakes;
 mod peer_access;
 mod principal;
@@ -20,6 +21,7 @@ pub use acl_znodes::{
 };
 pub use authorizer::{Acls, Authorizer};
 pub use delegation_token::{DelegationToken, TOKEN_CHANGES, TOKENS, TokenChange, TokenRules};
+pub use filter_index::FilterIndex;
 pub use mistakes::{acl_warning, super_user_warning};
 pub use peer_access::PeerAccess;
 pub use principal::{NotPrincipal, Principal, super_users};

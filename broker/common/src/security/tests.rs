@@ -111,6 +111,46 @@ fn acls_and_notifications_are_read_as_they_were_written() {
     assert_eq!(resource_of("/kafka-acl/Topic"), None);
 }
 
+fn allow_many(count: usize) -> Vec<AclEntry> {
+    (0..count).map(|n| allow(&format!("User:{n}"), Operation::Read)).collect()
+}
+
+#[test]
+fn further_acl_allocates_only_the_principals_of_the_others() {
+    let resource = Resource::new(TOPIC, PatternType::Literal, "t");
+    let mut acls = Acls::default();
+    acls.set(&resource, allow_many(1000));
+    let entries = allow_many(1001);
+
+    let measured = allocation_counter::measure(|| {
+        acls.set(&resource, decode_acls(&encode_acls(&entries)).unwrap());
+    });
+    assert_eq!(acls.get(&resource).len(), 1001);
+    assert!(measured.count_total < 1100, "{measured:?}");
+}
+
+#[test]
+fn check_of_a_principal_skips_the_acls_of_others() {
+    let mut entries = allow_many(1000);
+    entries.extend([deny("User:*", Operation::Write), allow("User:7", Operation::All)]);
+    let authorizer = authorizer(&[(PatternType::Literal, "t", entries)]);
+    let stored = authorizer.acls.get(&Resource::new(TOPIC, PatternType::Literal, "t"));
+
+    let user = Principal::user("7");
+    assert_eq!(super::authorizer::entries_for(stored, &user).count(), 3);
+    let allowed = authorizer.allowed_operations(&user, "::1", TOPIC, "t");
+    assert!(allowed.contains(Operation::Delete) && !allowed.contains(Operation::Write));
+}
+
+#[test]
+fn stored_acls_may_have_escapes_and_repeated_keys() {
+    let entry = r#""principal":"User:\u0061","permissionType":"Deny","host":"*","operation":"All""#;
+    for keys in [r#""version":1"#, r#""version":2,"version":1,"other":[]"#] {
+        let read = decode_acls(format!(r#"{{{keys},"acls":[{{{entry}}}]}}"#).as_bytes());
+        assert_eq!(read, Some(vec![deny("User:a", Operation::All)]), "{keys}");
+    }
+}
+
 #[test]
 fn rules_make_users_of_certificates() {
     let rules = |text: &str| PrincipalRules::parse(text);

@@ -1,6 +1,6 @@
 //! ACLs by their znodes, before there is a broker.
 
-use broker_common::security::{AclEntry, AclFilter, Resource, acls_path};
+use broker_common::security::{AclEntry, AclFilter, FilterIndex, Resource, acls_path};
 use broker_common::zk::acls::{self, AclError};
 use kafka_record_tools::errors::Failure;
 use proto_client::zk_client::ZkClient;
@@ -33,9 +33,9 @@ pub(super) async fn add(
 }
 
 pub(super) async fn remove(client: &ZkClient, filters: &[AclFilter]) -> Result<(), Failure> {
+    let index = FilterIndex::new(filters.iter().enumerate());
     for (resource, entries) in read_all(client).await? {
-        let is_meant =
-            |entry: &AclEntry| filters.iter().any(|filter| filter.matches(&resource, entry));
+        let is_meant = |entry: &AclEntry| index.find(&resource, entry).next().is_some();
         if entries.iter().any(is_meant) {
             acls::update_acls(client, &resource, |entries| {
                 entries.retain(|entry| !is_meant(entry));

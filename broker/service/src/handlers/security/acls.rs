@@ -1,11 +1,11 @@
 //! DescribeAcls, CreateAcls and DeleteAcls. Each broker answers from the ACLs that it applies, and writes changes to ZooKeeper.
 //! Mirrors kafka.server.AclApis, and AclAuthorizer.createAcls and deleteAcls.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use broker_common::security::{
-    AclEntry, AclFilter, LITERAL_CHANGES, Operation, PatternType, Permission, Principal, Resource,
-    ResourceType,
+    AclEntry, AclFilter, FilterIndex, LITERAL_CHANGES, Operation, PatternType, Permission,
+    Principal, Resource, ResourceType,
 };
 use broker_common::zk::access;
 use broker_common::zk::acls::AclError;
@@ -230,7 +230,7 @@ fn deletion_result(result: Result<(), Refusal>) -> DeleteAclsFilterResult {
 }
 
 /// A filter with its index in the request.
-type IndexedFilter = (usize, AclFilter);
+type IndexedFilter<'a> = (usize, &'a AclFilter);
 
 /// Deletes what the filters find. An ACL that several find is in the result of the first. A filter that may have left an
 /// ACL has an error, on that ACL or on itself.
@@ -266,8 +266,9 @@ async fn delete_all(
             results[*at].matching_acls.push(matching_acl(resource, entry, &done));
         }
         let Err(refusal) = done else { continue };
+        let finders: BTreeSet<usize> = found.iter().map(|(finder, _)| *finder).collect();
         for (at, _) in filters {
-            if found.iter().all(|(finder, _)| finder != at) {
+            if !finders.contains(at) {
                 results[*at].error_code = refusal.code;
                 results[*at].error_message.clone_from(&refusal.message);
             }
@@ -281,15 +282,16 @@ async fn delete_matching(
     call: &Call,
     timer: &StallTimer,
     resource: &Resource,
-    filters: &[&IndexedFilter],
+    filters: &[IndexedFilter<'_>],
 ) -> (BTreeSet<(usize, AclEntry)>, Result<(), Refusal>) {
     // The ACLs of all attempts count, because an attempt may have deleted them without an answer.
     let found = Mutex::new(BTreeSet::new());
+    let index = FilterIndex::new(filters.iter().copied());
     let remove = |entries: &mut Vec<AclEntry>| {
         let mut found = found.lock();
         entries.retain(|entry| {
-            let finder = filters.iter().find(|(_, filter)| filter.matches_entry(entry));
-            found.extend(finder.map(|(at, _)| (*at, entry.clone())));
+            let finder = index.find(resource, entry).min();
+            found.extend(finder.map(|at| (at, entry.clone())));
             finder.is_none()
         });
     };
@@ -311,13 +313,13 @@ fn delete_filter(asked: &DeleteAclsFilter) -> Result<AclFilter, Refusal> {
     })
 }
 
-/// The resources that may have ACLs to delete, each with the filters that may find some, in the order of the request.
+/// The resources that may have ACLs to delete, each with the filters that may find some.
 /// Changes that another broker has acknowledged count, even if they are not in force here yet.
 async fn candidate_resources<'a>(
     call: &Call,
     control: &AccessControl,
-    filters: &'a [IndexedFilter],
-) -> Result<BTreeMap<Resource, Vec<&'a IndexedFilter>>, Refusal> {
+    filters: &'a [(usize, AclFilter)],
+) -> Result<BTreeMap<Resource, Vec<IndexedFilter<'a>>>, Refusal> {
     let client = call.broker.zk.client().map_err(|e| zk_refusal(&e))?;
     let synced = access::retry(|| client.sync(LITERAL_CHANGES)).await;
     synced.map_err(|e| zk_refusal(&e.into()))?;
@@ -326,16 +328,29 @@ async fn candidate_resources<'a>(
         applied.map_err(|e| zk_refusal(&e.into()))?;
     }
 
-    let authorizer = control.authorizer();
-    let mut candidates: BTreeMap<Resource, Vec<&IndexedFilter>> = BTreeMap::new();
-    for indexed in filters {
-        let (_, filter) = indexed;
-        let resources = named_resources(filter).unwrap_or_else(|| {
-            let known = authorizer.acls.find(filter).into_iter();
-            known.map(|(resource, _)| resource).collect()
-        });
+    let mut candidates: BTreeMap<Resource, Vec<IndexedFilter<'a>>> = BTreeMap::new();
+    // Filters for the same resources share one search.
+    let mut searches: HashMap<AclFilter, Vec<IndexedFilter<'a>>> = HashMap::new();
+    for (at, filter) in filters {
+        let Some(resources) = named_resources(filter) else {
+            searches.entry(filter.for_all_entries()).or_default().push((*at, filter));
+            continue;
+        };
         for resource in resources {
-            candidates.entry(resource).or_default().push(indexed);
+            candidates.entry(resource).or_default().push((*at, filter));
+        }
+    }
+
+    let authorizer = control.authorizer();
+    for (search, searching) in searches {
+        let index = FilterIndex::new(searching.iter().map(|(_, filter)| *filter).enumerate());
+        for (resource, entries) in authorizer.acls.find(&search) {
+            let finders = entries.iter().flat_map(|entry| index.find(&resource, entry));
+            let finders: BTreeSet<usize> = finders.collect();
+            if !finders.is_empty() {
+                let finders = finders.into_iter().map(|number| searching[number]);
+                candidates.entry(resource).or_default().extend(finders);
+            }
         }
     }
     Ok(candidates)

@@ -187,12 +187,9 @@ impl AccessControl {
 /// Logs one line for all new entries that apply to no client.
 fn warn_of_unmatched(former: &Acls, found: &[Found]) {
     let mut warnings = found.iter().flat_map(|(resource, entries)| {
-        entries.iter().flatten().filter_map(move |entry| {
-            let warning = acl_warning(entry)?;
-            // entries from ZooKeeper are sorted
-            let is_new = former.get(resource).binary_search(entry).is_err();
-            is_new.then_some((resource, warning))
-        })
+        // entries from ZooKeeper are sorted
+        let added = former.find_new(resource, entries.as_deref().unwrap_or_default());
+        added.filter_map(move |entry| Some((resource, acl_warning(entry)?)))
     });
 
     let Some((resource, warning)) = warnings.next() else {

@@ -36,6 +36,8 @@ pub struct Config {
     pub migration_policy: MigrationPolicy,
     /// A consumer group or share group up to this size writes its whole record for each change. No key sets it.
     pub max_rewritten_bytes: usize,
+    /// A consumer group's average pause after an assignment, for each member, subscription and partition. No key sets it.
+    pub assignment_pause_per_item_us: usize,
 }
 
 impl Default for Config {
@@ -55,6 +57,7 @@ impl Default for Config {
             default_assignor: Assignor::Uniform,
             migration_policy: MigrationPolicy::Bidirectional,
             max_rewritten_bytes: 2048,
+            assignment_pause_per_item_us: 10,
         }
     }
 }

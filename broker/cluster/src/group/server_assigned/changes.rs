@@ -5,7 +5,7 @@
 //!   Rejected: a record for each member. Apache's brokers would list it as a group or as an offset.
 //! - A load applies changes up to the first gap. Members that are ahead of that state are fenced, and join again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker_common::config::group::Assignor;
@@ -29,25 +29,17 @@ pub(super) struct Written {
     members: BTreeMap<Arc<str>, Member>,
     names: NameTable,
     epoch: i32,
-    target_epoch: i32,
+    /// the only members that may differ from the group's
+    pub(super) touched: BTreeSet<Arc<str>>,
 }
 
 impl Written {
     pub(super) fn new(group: &ServerAssignedGroup, names: NameTable) -> Self {
-        Self {
-            members: group.members.clone(),
-            names,
-            epoch: group.epoch,
-            target_epoch: group.target_epoch,
-        }
+        Self { members: group.members.clone(), names, epoch: group.epoch, touched: BTreeSet::new() }
     }
 
-    /// Takes over the group's state, and returns the encoded difference. `last_change` is the last one that was written.
-    pub(super) fn catch_up(
-        &mut self,
-        group: &ServerAssignedGroup,
-        last_change: u64,
-    ) -> Option<Bytes> {
+    /// Takes over the group's state, and returns the encoded difference.
+    pub(super) fn catch_up(&mut self, group: &ServerAssignedGroup) -> Option<Bytes> {
         let mut changes = GroupChanges {
             previous_epoch: self.epoch,
             epoch: group.epoch,
@@ -56,9 +48,12 @@ impl Written {
             ..GroupChanges::default()
         };
 
-        let has_new_targets = self.target_epoch != group.target_epoch;
-        let may_differ = |one: &&Member| has_new_targets || one.session.last_change > last_change;
-        for member in group.members.values().filter(may_differ) {
+        for id in std::mem::take(&mut self.touched) {
+            let Some(member) = group.members.get(&id) else {
+                changes.removed_members.extend(self.members.remove(&id).map(|_| to_wire_str(&id)));
+                continue;
+            };
+
             let before = self.members.get(&member.id);
             let has_profile = before.is_some_and(|before| before.has_profile_of(member));
             if has_profile && before.is_some_and(|before| before.has_progress_of(member)) {
@@ -70,16 +65,7 @@ impl Written {
             changes.members.push(MemberChanges { profile, ..member.progress_since(&before) });
         }
 
-        if self.members.len() > group.members.len() {
-            self.members.retain(|id, _| {
-                let stays = group.members.contains_key(id);
-                changes.removed_members.extend((!stays).then(|| to_wire_str(id)));
-                stays
-            });
-        }
-
         self.epoch = group.epoch;
-        self.target_epoch = group.target_epoch;
         to_versioned(&changes, CHANGES_VERSION).ok()
     }
 }

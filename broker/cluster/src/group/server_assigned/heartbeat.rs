@@ -109,10 +109,11 @@ impl ServerAssignedGroup {
         let is_unsent = std::mem::take(&mut member.session.needs_assignment);
         // A client sends a full request after an error, and a former epoch after a lost reply.
         let is_sent = has_moved || is_unsent || request.is_full || member.epoch != request.epoch;
+        let may_get_more = self.is_assignment_deferred || !member.is_reconciled(self.epoch);
         Ok(HeartbeatReply {
             epoch: member.epoch,
             assignment: is_sent.then(|| member.assigned.keys().copied().collect()),
-            awaits_partitions: member.revoking.is_empty() && !member.is_reconciled(self.epoch),
+            awaits_partitions: member.revoking.is_empty() && may_get_more,
         })
     }
 
@@ -123,6 +124,7 @@ impl ServerAssignedGroup {
         owned: Option<&Partitions>,
         ctx: &mut GroupContext,
     ) -> bool {
+        self.trim_target(id, ctx);
         self.update_targets(ctx);
         debug_assert_eq!(self.target_epoch, self.epoch, "a member moves to a current target");
         let has_moved = self.members.get_mut(id).is_some_and(|member| match self.kind {

@@ -23,10 +23,13 @@
 //! | `mixed` | classic members in a consumer group, and the conversion in both directions |
 //! | `writes`, `stored` | one write in flight, and the replies that wait for it; the record |
 //! | `changes` | the differences that follow the record of a large group |
+//! | `pace` | the rates of writes and of assignments |
 //! | `topics` | subscribed topics, kept once in memory and in the log |
 //! | `describe` | a group as administrators see it |
 //!
 //! - The targets are computed by the next heartbeat, not when members leave. So a thousand expired sessions cost one assignment.
+//! - An assignment visits all members and partitions. So a large consumer group pauses for up to a second between two of them,
+//!   like Kafka 4.4's. Epochs that begin in a pause keep the former targets, and all their changes share the next assignment.
 //! - The handler matches patterns, outside the coordinator's lock, against the topics that the member may describe. Kafka 4 uses
 //!   the permissions of whichever member causes the refresh.
 //!
@@ -53,6 +56,7 @@ mod heartbeat;
 mod limits;
 mod member;
 mod mixed;
+mod pace;
 pub mod requests;
 mod sessions;
 mod state;

@@ -101,7 +101,7 @@ pub struct HeartbeatReply {
     pub epoch: i32,
     /// `None`: unchanged
     pub assignment: Option<Partitions>,
-    /// Other members still own partitions of this member's target.
+    /// Other members still own partitions of this member's target, or the group's next assignment is due soon.
     pub awaits_partitions: bool,
 }
 

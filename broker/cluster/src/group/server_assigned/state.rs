@@ -14,12 +14,16 @@ use proto_runtime::format::text;
 
 use super::assignors::{self, Topic};
 use super::member::{Member, Owners, TOPIC_BYTES};
+use super::pace::Pace;
 use super::requests::{Partition, Partitions, Refusal, unknown_member};
 use super::topics::TopicSets;
 use super::writes::Writes;
 use crate::coordinator::MAX_CHECKED_ITEMS;
 use crate::group::context::GroupContext;
 use crate::group::effect::{CommitRequest, GroupKind};
+
+/// The longest pause after an assignment, which is the default interval of Kafka 4.4.
+const MAX_ASSIGNMENT_PAUSE_MS: usize = 1000;
 
 #[derive(Debug)]
 pub(crate) struct ServerAssignedGroup {
@@ -40,6 +44,11 @@ pub(crate) struct ServerAssignedGroup {
     pub(super) topic_sets: TopicSets,
     /// the subscribed topics from which the targets were computed, and the generation of the metadata that has them so
     topics: Option<(Vec<Topic>, u64)>,
+    assignments: Pace,
+    /// The targets are those of an earlier epoch, until the pause between two assignments ends.
+    pub(super) is_assignment_deferred: bool,
+    /// the member at which the search for one that has not reached its target resumes
+    last_unreconciled: Arc<str>,
     /// the last epoch that all members have reached
     pub(super) stable_epoch: i32,
     pub(super) writes: Writes,
@@ -62,6 +71,9 @@ impl ServerAssignedGroup {
             owners: Owners::default(),
             topic_sets: TopicSets::default(),
             topics: None,
+            assignments: Pace::default(),
+            is_assignment_deferred: false,
+            last_unreconciled: Arc::default(),
             stable_epoch: epoch,
             writes: Writes::default(),
         }
@@ -139,15 +151,21 @@ impl ServerAssignedGroup {
         self.members.get(member_id).map(Member::held_bytes)
     }
 
-    pub(super) fn is_stable(&self) -> bool {
-        self.members.values().all(|one| one.is_reconciled(self.epoch))
+    /// Finds a member that has not reached its target. The members before the last such one are visited last.
+    fn find_unreconciled(&self) -> Option<&Member> {
+        let later = self.members.range(self.last_unreconciled.clone()..);
+        let earlier = self.members.range(..self.last_unreconciled.clone());
+        let mut members = later.chain(earlier).map(|(_, member)| member);
+        members.find(|member| !member.is_reconciled(self.epoch))
     }
 
     /// The name that Kafka's tools print.
     pub(crate) fn state_name(&self) -> &'static str {
         if self.members.is_empty() {
             "Empty"
-        } else if self.kind == GroupKind::Share || self.is_stable() {
+        } else if self.is_assignment_deferred {
+            "Assigning"
+        } else if self.kind == GroupKind::Share || self.find_unreconciled().is_none() {
             "Stable"
         } else if self.target_epoch < self.epoch {
             "Assigning"
@@ -207,6 +225,7 @@ impl ServerAssignedGroup {
             self.owners.release(member.held());
         }
         member.session.end(ctx);
+        self.writes.note_difference(&member.id);
         self.refuse_replies_to(member_id, ctx);
         Some(member)
     }
@@ -233,6 +252,7 @@ impl ServerAssignedGroup {
         if self.members.is_empty() {
             self.target_epoch = self.epoch;
             self.topics = None;
+            self.is_assignment_deferred = false;
             self.owners = Owners::default();
         }
 
@@ -249,15 +269,47 @@ impl ServerAssignedGroup {
 
     /// Logs the end of a rebalance once.
     pub(super) fn log_if_stable(&mut self, ctx: &mut GroupContext) {
-        if self.stable_epoch < self.epoch && !self.writes.has_failed && self.is_stable() {
-            self.stable_epoch = self.epoch;
-            let members = text::format_count(self.members.len(), "member");
-            let what = format!("has {members} in epoch {}", self.epoch);
-            ctx.log_step(&self.id, format!("Stabilized group {}: it {what}", self.id), &what);
+        if self.stable_epoch >= self.epoch || self.writes.has_failed || self.is_assignment_deferred
+        {
+            return;
+        }
+        if let Some(member) = self.find_unreconciled() {
+            self.last_unreconciled = member.id.clone();
+            return;
+        }
+
+        self.stable_epoch = self.epoch;
+        let members = text::format_count(self.members.len(), "member");
+        let what = format!("has {members} in epoch {}", self.epoch);
+        ctx.log_step(&self.id, format!("Stabilized group {}: it {what}", self.id), &what);
+    }
+
+    /// Whether the group has to wait for its next assignment. A share group never waits: it has few members, and a new
+    /// coordinator tells new topics by their absence from its targets.
+    fn is_assignment_paused(&self, ctx: &GroupContext) -> bool {
+        self.kind == GroupKind::Consumer && ctx.now.mono_ms < self.assignments.paused_until_ms
+    }
+
+    /// Takes from a member's target what it no longer subscribes to, if the next epoch will keep the former targets.
+    pub(super) fn trim_target(&mut self, id: &str, ctx: &GroupContext) {
+        if self.target_epoch < self.epoch
+            && self.is_assignment_paused(ctx)
+            && let Some(member) = self.members.get_mut(id)
+        {
+            let mut target = std::mem::take(&mut member.target);
+            let count = target.len();
+            target.retain(|partition| {
+                let name = ctx.topics.topic_name(&partition.topic);
+                name.is_some_and(|name| member.subscribes_to(name))
+            });
+            member.target = target;
+            if member.target.len() < count {
+                self.note_change_of(id);
+            }
         }
     }
 
-    /// Computes the targets again if the epoch has risen, or a subscribed topic has changed.
+    /// Computes the targets again if the epoch has risen, a subscribed topic has changed, or a pause has ended.
     pub(super) fn update_targets(&mut self, ctx: &mut GroupContext) {
         let generation = ctx.topics.generation;
         let is_due = self.target_epoch < self.epoch;
@@ -265,6 +317,14 @@ impl ServerAssignedGroup {
             return;
         }
 
+        if (is_due || self.is_assignment_deferred) && self.is_assignment_paused(ctx) {
+            self.is_assignment_deferred = true;
+            self.topics = None;
+            self.target_epoch = self.epoch;
+            return;
+        }
+
+        let was_deferred = std::mem::take(&mut self.is_assignment_deferred);
         let mut members: Vec<&Member> = self.members.values().collect();
         // A static member keeps its place in the order when it restarts.
         members.sort_by_key(|one| (one.instance_id.is_none(), one.instance_id.as_ref()));
@@ -281,16 +341,27 @@ impl ServerAssignedGroup {
             let is_changed = !targets.iter().eq(current);
             let ids: Vec<Arc<str>> = members.iter().map(|one| one.id.clone()).collect();
 
+            let items =
+                topics.iter().map(|topic| topic.partitions as usize + topic.subscribers.len());
+            self.count_assignment(ids.len() + items.sum::<usize>(), ctx);
+
             // Members may have reached this epoch, so other targets need the next one.
-            if is_changed && !is_due {
+            if was_deferred && !is_due {
+                self.raise_epoch("the pause between two assignments has ended", ctx);
+            } else if is_changed && !is_due {
                 self.raise_epoch("its topics have changed", ctx);
             }
-            if is_changed || is_due {
+            if self.target_epoch < self.epoch || is_changed {
                 self.set_targets(ids.into_iter().zip(targets));
                 self.assignor = assignor;
             }
         }
         self.topics = Some((topics, generation));
+    }
+
+    fn count_assignment(&mut self, items: usize, ctx: &GroupContext) {
+        let pause_ms = items.saturating_mul(ctx.config.assignment_pause_per_item_us) / 1000;
+        self.assignments.count_step(ctx.now.mono_ms, pause_ms.min(MAX_ASSIGNMENT_PAUSE_MS) as u64);
     }
 
     fn set_targets(&mut self, targets: impl Iterator<Item = (Arc<str>, Partitions)>) {
@@ -303,6 +374,9 @@ impl ServerAssignedGroup {
                 self.target_epoch < self.epoch || self.epoch == i32::MAX,
                 "targets do not change within an epoch"
             );
+            if member.target != target || member.is_away() {
+                self.writes.note_difference(&id);
+            }
             member.target = target;
 
             if member.is_away() {

@@ -12,6 +12,7 @@ use proto::kafka::ErrorCode;
 
 use super::changes::Written;
 use super::limits::MAX_RECORD_BYTES;
+use super::pace::Pace;
 use super::requests::{Refusal, unknown_member};
 use super::state::ServerAssignedGroup;
 use super::stored::record_bytes;
@@ -23,8 +24,6 @@ use crate::group::timers::Timer;
 
 /// The average rate at which one group writes.
 const MAX_BYTES_PER_MS: usize = 1000;
-/// A group that has been quiet may write at once as much as the rate allows for this time.
-const BURST_MS: u64 = 1000;
 const RETRY_MS: u64 = 1000;
 /// Compaction removes changes after `delete.retention.ms`, whose floor is twice this time. Other programs read only whole records.
 const MAX_CHANGES_AGE_MS: u64 = 60_000;
@@ -38,9 +37,7 @@ pub(super) struct Writes {
     committed_change: u64,
     in_flight: Option<(AppendId, u64)>,
     waiting: Vec<Waiting>,
-    /// the time until which the rate is used up
-    used_until_ms: u64,
-    paused_until_ms: u64,
+    pace: Pace,
     pause: Option<Entry>,
     pub(super) has_failed: bool,
     /// size of the last record, and the estimated growth since then
@@ -88,6 +85,13 @@ impl Writes {
         self.last_change += 1;
         self.last_change
     }
+
+    /// Notes a member that the next write has to compare with the log's state. It may have left.
+    pub(super) fn note_difference(&mut self, member_id: &Arc<str>) {
+        if let Some(journal) = &mut self.journal {
+            journal.written.touched.insert(member_id.clone());
+        }
+    }
 }
 
 impl ServerAssignedGroup {
@@ -101,6 +105,7 @@ impl ServerAssignedGroup {
         let change = self.writes.note_change();
         if let Some(member) = self.members.get_mut(member_id) {
             member.session.last_change = change;
+            self.writes.note_difference(&member.id);
         }
     }
 
@@ -113,6 +118,7 @@ impl ServerAssignedGroup {
     pub(super) fn note_change_of_all(&mut self) {
         for member in self.members.values_mut() {
             member.session.last_change = self.writes.note_change();
+            self.writes.note_difference(&member.id);
         }
     }
 
@@ -156,17 +162,17 @@ impl ServerAssignedGroup {
         if self.is_stored() || self.writes.in_flight.is_some() {
             return;
         }
-        if now_ms < self.writes.paused_until_ms {
+        let paused_until_ms = self.writes.pace.paused_until_ms;
+        if now_ms < paused_until_ms {
             let timer = Timer::Write { group: self.id.clone() };
-            return ctx.timers.replace(&mut self.writes.pause, self.writes.paused_until_ms, timer);
+            return ctx.timers.replace(&mut self.writes.pause, paused_until_ms, timer);
         }
 
         let (record, bytes) = self.next_changes(ctx).unwrap_or_else(|| self.next_record(ctx));
         self.topic_sets.remove_unused();
         let writes = &mut self.writes;
         let duration_ms = (bytes.min(MAX_RECORD_BYTES) / MAX_BYTES_PER_MS) as u64;
-        writes.used_until_ms = writes.used_until_ms.max(now_ms) + duration_ms;
-        writes.paused_until_ms = writes.used_until_ms.saturating_sub(BURST_MS);
+        writes.pace.count_step(now_ms, duration_ms);
         let append = ctx.append(self.partition, vec![record], Appended::Group(self.id.clone()));
         writes.in_flight = Some((append, writes.last_change));
     }
@@ -178,7 +184,7 @@ impl ServerAssignedGroup {
             return None;
         }
 
-        let changes = journal.written.catch_up(self, self.writes.committed_change)?;
+        let changes = journal.written.catch_up(self)?;
         let bytes = FIXED_CHANGES_BYTES + self.id.len() + changes.len();
         journal.room = journal.room.checked_sub(bytes)?;
 
@@ -234,7 +240,8 @@ impl ServerAssignedGroup {
             Err(error) => {
                 // The log may have the failed write or not, so further changes would have no known base.
                 writes.journal = None;
-                writes.paused_until_ms = writes.paused_until_ms.max(ctx.now.mono_ms + RETRY_MS);
+                writes.pace.paused_until_ms =
+                    writes.pace.paused_until_ms.max(ctx.now.mono_ms + RETRY_MS);
 
                 if !std::mem::replace(&mut writes.has_failed, true) {
                     ctx.log(

@@ -175,10 +175,14 @@ fn owned_partitions(clients: &[Client]) -> Vec<i32> {
 }
 
 fn run(seed: u64) {
+    run_with(seed, &Config::default());
+}
+
+fn run_with(seed: u64, config: &Config) {
     let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let is_mixed = !seed.is_multiple_of(3);
     let max_rewritten_bytes = if seed.is_multiple_of(4) { usize::MAX } else { 0 };
-    let mut w = World::new(Config { max_rewritten_bytes, ..Config::default() });
+    let mut w = World::new(Config { max_rewritten_bytes, ..config.clone() });
     w.set_topic("t", TOPIC, PARTITIONS);
     let mut clients: Vec<Client> = (0..4).map(|_| Client::new(&mut dice, is_mixed)).collect();
     // The faults last less than any timeout. A member that has timed out may read until it learns so.
@@ -237,4 +241,10 @@ fn no_partition_has_two_owners() {
     let base: u64 = std::env::var("TEST_SEED").map_or(0, |seed| seed.parse().unwrap());
     let count = if std::env::var("ENSEMBLES").is_ok() { 2000 } else { 30 };
     (base..base + count).for_each(run);
+}
+
+#[test]
+fn no_partition_has_two_owners_while_assignments_pause() {
+    let config = Config { assignment_pause_per_item_us: 1_000_000, ..Config::default() };
+    (0..60).for_each(|seed| run_with(seed, &config));
 }

@@ -195,3 +195,55 @@ fn group_with_large_subscriptions_does_not_become_classic() {
         assert_eq!(w.listed().0, kind);
     }
 }
+
+/// Returns the allocations of a group whose members join one after the other, until it is stable.
+fn count_allocations_of_joins(members: usize) -> u64 {
+    let mut w = World::new(Config::default());
+    w.set_topic("t", TOPIC, 10 * i32::try_from(members).unwrap());
+    let mut requests: Vec<_> = (0..members).map(|n| join(&format!("m{n}"))).collect();
+
+    let measured = allocation_counter::measure(|| {
+        for _ in 0..4 {
+            for request in &mut requests {
+                let token = w.send(request);
+                w.wait(1);
+                while !w.replies.contains_key(&token) {
+                    w.wait(1);
+                }
+                let Some(Reply::Heartbeat(Ok(reply))) = w.replies.remove(&token) else { panic!() };
+                (request.epoch, request.owned) = (reply.epoch, reply.assignment);
+            }
+            w.wait(1000);
+        }
+    });
+
+    w.assert_log_has_the_group();
+    assert_eq!(w.listed().1, "Stable");
+    assert!(requests.iter().all(|request| request.owned.as_ref().unwrap().len() == 10));
+    measured.count_total
+}
+
+#[test]
+fn joins_cost_in_proportion_to_the_group() {
+    let [small, large] = [100, 1000].map(count_allocations_of_joins);
+    assert!(large < 12 * small, "{small} and {large}");
+}
+
+#[test]
+fn changes_in_a_pause_share_the_next_assignment() {
+    let mut w = World::new(Config { assignment_pause_per_item_us: 1_000_000, ..Config::default() });
+    assert_eq!(w.ask(&join("a")), assigned(2, &[0, 1, 2, 3]));
+    assert_eq!(w.ask(&join("b")), assigned(3, &[]));
+    assert_eq!(w.ask(&join("c")), assigned(4, &[]));
+    assert_eq!(w.listed().1, "Assigning");
+
+    // A member loses a topic that it has given up even in a pause.
+    let elsewhere = HeartbeatRequest { topics: Some(["u".into()].into()), ..owning("a", 2, &[]) };
+    assert_eq!(w.ask(&elsewhere), assigned(5, &[]));
+    assert_eq!(w.ask(&beat("c", 4)), assigned(5, &[]));
+    w.assert_log_has_the_group();
+
+    w.wait(1000);
+    assert_eq!(w.ask(&beat("c", 5)), assigned(6, &[0, 1]));
+    assert_eq!(w.ask(&beat("b", 3)), assigned(6, &[2, 3]));
+}

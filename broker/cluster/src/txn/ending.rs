@@ -127,7 +127,7 @@ impl TransactionCoordinator {
                 }
             };
 
-            transaction.state.partitions.remove(&at);
+            Arc::make_mut(&mut transaction.state.partitions).remove(&at);
             if let Some(why) = note {
                 self.out.push_effect(Order::Log(format!(
                     "transactionalId {id}: {at} gets no marker: {why}"

@@ -1,6 +1,7 @@
 //! State of one transactional id, with its transitions (Java: `TransactionMetadata`).
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use broker_common::names::TopicPartition;
 use proto::kafka::ErrorCode;
@@ -73,7 +74,7 @@ pub struct State {
     pub timeout_ms: i32,
     pub status: Status,
     /// of the open transaction; while it ends, those without a marker
-    pub partitions: BTreeSet<TopicPartition>,
+    pub partitions: Arc<BTreeSet<TopicPartition>>,
     /// milliseconds since 1970
     pub updated_ms: i64,
     /// when the first partition was added, -1 before
@@ -83,7 +84,7 @@ pub struct State {
 /// A record of `__transaction_state`; without a state it is a tombstone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    pub transactional_id: std::sync::Arc<str>,
+    pub transactional_id: Arc<str>,
     pub state: Option<State>,
 }
 
@@ -210,7 +211,7 @@ impl State {
             producer: Producer { id: producer_id, epoch: NO_EPOCH },
             timeout_ms,
             status: Status::Empty,
-            partitions: BTreeSet::new(),
+            partitions: Arc::default(),
             updated_ms: now_ms,
             started_ms: -1,
         }
@@ -231,7 +232,7 @@ impl State {
             next.started_ms = now_ms;
         }
         next.status = Status::Ongoing;
-        next.partitions.extend(added);
+        Arc::make_mut(&mut next.partitions).extend(added);
         next.updated_ms = now_ms;
         next
     }
@@ -244,6 +245,6 @@ impl State {
     /// All partitions have their markers.
     pub(super) fn completed(&self, commit: bool, now_ms: i64) -> Self {
         let status = if commit { Status::CompleteCommit } else { Status::CompleteAbort };
-        Self { status, partitions: BTreeSet::new(), updated_ms: now_ms, ..self.clone() }
+        Self { status, partitions: Arc::default(), updated_ms: now_ms, ..self.clone() }
     }
 }

@@ -106,10 +106,13 @@ pub(in crate::shard) fn write_checkpoints(
     written: &mut Written,
 ) -> std::io::Result<usize> {
     let mut bytes = 0;
-    let here = logs.iter().filter(|log| log.dir.parent() == Some(dir));
+    // The files share one search and one sorting.
+    let mut here: Vec<_> = logs.iter().filter(|log| log.dir.parent() == Some(dir)).collect();
+    here.sort_by_key(|log| &log.partition);
+
     for &name in names {
         let offsets: Offsets = here
-            .clone()
+            .iter()
             .filter_map(|log| Some((log.partition.clone(), checkpointed_value(name, log)?)))
             .collect();
         if name == checkpoint::HIGH_WATERMARK {
@@ -123,7 +126,7 @@ pub(in crate::shard) fn write_checkpoints(
         let is_needless = has_none && !written.files.contains_key(&key);
         if !is_needless && written.files.get(&key) != Some(&offsets) {
             if name == checkpoint::LOG_START {
-                here.clone().try_for_each(|log| sync_start_marker(log, written.files.get(&key)))?;
+                here.iter().try_for_each(|log| sync_start_marker(log, written.files.get(&key)))?;
             }
             bytes += checkpoint::write_offsets(dir, name, &offsets)?;
             written.files.insert(key, offsets);

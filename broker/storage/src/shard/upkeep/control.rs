@@ -95,6 +95,15 @@ impl PacedTask {
         self.timer.due = Some(self.earliest);
     }
 
+    /// Starts the pause, unless the last one still lasts. Returns whether the logs may be visited now.
+    fn try_begin(&mut self, now: Instant, logs: usize) -> bool {
+        let may_begin = self.earliest <= now;
+        if may_begin {
+            self.on_done(now, logs);
+        }
+        may_begin
+    }
+
     /// Starts the pause after a visit of this number of logs.
     fn on_done(&mut self, now: Instant, logs: usize) {
         self.timer.due = None;
@@ -144,6 +153,8 @@ struct Timers {
     clock: Timer,
     sole_isr: PacedTask,
     resume_points: PacedTask,
+    /// Looks for folders of logs that were removed by hand.
+    removed_logs: PacedTask,
 }
 
 impl Timers {
@@ -169,6 +180,7 @@ impl Timers {
             clock: Timer::new(Duration::ZERO, CLOCK_CHECK_INTERVAL),
             sole_isr: PacedTask::new(Instant::now()),
             resume_points: PacedTask::new(Instant::now()),
+            removed_logs: PacedTask::new(Instant::now()),
         }
     }
 
@@ -423,7 +435,10 @@ impl Control<'_> {
     /// Writes the checkpoint files `names` in each usable log directory. Returns the directories that had no room.
     fn checkpoint_all_dirs(&mut self, names: &[&'static str], now: Instant) -> Vec<PathBuf> {
         let logs = collect_checkpoints(self.shards);
-        if names.contains(&checkpoint::RECOVERY_POINT) {
+        // Each deletion writes the checkpoints, and must not cost a system call for each other log.
+        if names.contains(&checkpoint::RECOVERY_POINT)
+            && self.timers.removed_logs.try_begin(Instant::now(), logs.len())
+        {
             fail_removed_logs(&logs, self.dirs, self.shards);
         }
 
@@ -530,6 +545,16 @@ mod tests {
             assert_eq!(written_at[0], 0);
             assert_eq!(written_at.len(), 10, "with {logs} logs");
             assert!(alone.timer.is_due(now), "the last requests are served too");
+        }
+    }
+
+    #[test]
+    fn deletions_in_a_row_share_the_search_for_removed_logs() {
+        for logs in [1_000, 10_000] {
+            let start = Instant::now();
+            let mut search = PacedTask::new(start);
+            let times = (0..).map(|ms| start + Duration::from_millis(ms)).take(logs);
+            assert_eq!(times.filter(|now| search.try_begin(*now, logs)).count(), 10);
         }
     }
 

@@ -191,7 +191,7 @@ async fn unregister(cluster: &Cluster, id: i32) -> Result<String, Failure> {
         }
         ErrorCode::NONE => Ok(format!("Broker {id} is no longer registered.")),
         ErrorCode::UNSUPPORTED_VERSION => {
-            Ok("The target cluster does not support the broker unregistration API.".to_owned())
+            Err(Failure::new("The target cluster does not support the broker unregistration API."))
         }
         code => Err(Failure(errors::exception_with_reason(code, None))),
     }

@@ -110,6 +110,14 @@ async fn execute(options: &Options) -> Result<(), Failure> {
         }
     }
 
+    if let [Rule { partitions: Partitions::Some(named), .. }] = &rules[..] {
+        let found: BTreeSet<i32> = times.keys().map(|(_, index)| *index).collect();
+        for index in named.difference(&found) {
+            note_failure();
+            tracing::warn!("No partition matches {index}.");
+        }
+    }
+
     let mut lines = BTreeMap::new();
     for ((topic, partition), offset) in list_offsets(&cluster, times).await? {
         let name = format!("{topic}-{partition}");

@@ -292,6 +292,17 @@ async fn describe(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
 /// Aborts the open transaction of an id and fences its producer, as the start of its next producer would.
 async fn terminate(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
     let id = options.transactional_id.as_deref().unwrap_or_default();
+    let what = format!("Failed to force terminate transactionalId `{id}`");
+
+    // A successor would create a mistyped id. Brokers before 3.0 cannot say whether they know it.
+    let broker = cluster.connect(Target::Any).await?;
+    if broker.version_of::<DescribeTransactionsRequest>().is_ok() {
+        let state = fetch_state(cluster, id).await.map_err(|why| failure_with_cause(&what, why))?;
+        if state.is_none() {
+            return Err(failure_with_cause(&what, "the ID could not be found"));
+        }
+    }
+
     let mut successor = Transactions::new(
         cluster.clone(),
         TransactionOptions {
@@ -300,7 +311,6 @@ async fn terminate(cluster: &Cluster, options: &Options) -> Result<(), Failure> 
         },
     );
 
-    let what = format!("Failed to force terminate transactionalId `{id}`");
     successor.init().await.map_err(|why| failure_with_cause(&what, why))?;
     Ok(())
 }
@@ -429,6 +439,13 @@ async fn abort(cluster: &Cluster, options: &Options) -> Result<(), Failure> {
             let epoch = options.producer_epoch.ok_or_else(|| missing("producer-epoch"))?;
             let of_coordinator =
                 options.coordinator_epoch.ok_or_else(|| missing("coordinator-epoch"))?;
+            // This form also serves brokers before 3.0, and users who may not list the producers.
+            let all = fetch_producers(cluster, leader, std::slice::from_ref(&partition)).await;
+            if all.is_ok_and(|all| all.iter().all(|(_, state)| state.producer_id != id)) {
+                return Err(Failure(format!(
+                    "Could not find producer {id} on partition {partition}"
+                )));
+            }
             (id, epoch, of_coordinator)
         }
         (Some(begun), _) => {

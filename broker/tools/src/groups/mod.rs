@@ -102,17 +102,18 @@ pub async fn run(args: Vec<String>) -> i32 {
     0
 }
 
-/// Prints whether a broker would accept the pattern. As in Java, an invalid pattern is not a failure of the tool.
+/// Prints whether a broker would accept the pattern. An invalid pattern ends with 1, and in Java with 0.
 fn validate_regex(options: &Options, pattern: &str) -> i32 {
     if let Some((other, _)) = options::ACTIONS.iter().find(|(name, _)| options.is_given(name)) {
         eprintln!("Command must include exactly one action: --{other}, --validate-regex");
         return 1;
     }
 
-    match patterns::matching::<&str>(pattern, Vec::new()) {
-        Ok(_) => println!("The regular expression `{pattern}` is valid."),
-        Err(reason) => println!("The regular expression `{pattern}` is invalid: {reason}."),
+    if let Err(reason) = patterns::matching::<&str>(pattern, Vec::new()) {
+        println!("The regular expression `{pattern}` is invalid: {reason}.");
+        return 1;
     }
+    println!("The regular expression `{pattern}` is valid.");
     0
 }
 

@@ -127,6 +127,14 @@ const FAILURES: &[(&str, &str)] = &[
         "NOT_ALLOWED",
     ),
     ("transactions abort --topic typo --partition 0 --start-offset 0", "does not host"),
+    (
+        "transactions abort --topic t --partition 0 --producer-id 77 --producer-epoch 0 --coordinator-epoch 0",
+        "Could not find producer 77",
+    ),
+    ("cluster unregister --id 7", "does not support"),
+    ("consumer-groups --validate-regex (", "is invalid: "),
+    ("consumer-groups --validate-regex (?!t).*", "is invalid: "),
+    ("get-offsets --topic t --partitions 0,9", "matches 9"),
     ("transactions find-hanging --topic typo", "nothing is searched"),
     ("features upgrade --feature group.version=1 --feature share.version=0", "1 out of 2"),
     ("features disable --feature group.version", "Could not disable"),
@@ -257,7 +265,7 @@ fn status_of_zkcli_is_0_only_if_all_was_done() {
         command.args(["-server", &zookeeper.connect_string()]).args(line.split_whitespace());
         command
     };
-    let tree = "create /a\n  \n# remark\ncreate /a/sealed x world:anyone:cr\ncreate /a/sealed/leaf\ncreate /b\nlistquota /b\n";
+    let tree = "addauth digest a:b\ncreate /a\n  \n# remark\ncreate /a/sealed x world:anyone:cr\ncreate /a/sealed/leaf\ncreate /b\nlistquota /b\n";
     run(shell(""), tree.as_bytes()).success();
 
     for (line, input, part) in [
@@ -276,6 +284,8 @@ fn status_of_zkcli_is_0_only_if_all_was_done() {
         ("setquota -n 1 /zookeeper/quota", "", "cannot set a quota"),
         ("delquota /b", "", "does not exist"),
         ("reconfig -remove 1", "", "KeeperErrorCode"),
+        ("addauth nosuch x", "", "AuthFailed"),
+        ("", "addauth nosuch x\n", "AuthFailed"),
         ("", "create /a\ncreate /d\n", "Created /d"),
         ("", "create /a\nquit\n", "already exists"),
         ("", "close\ncreate /e\n", "Not connected"),

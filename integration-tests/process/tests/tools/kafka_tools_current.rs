@@ -65,7 +65,6 @@ fn options_have_the_names_of_kafka_4_2() {
             "\n3 steady state records sent",
         ),
         ("kafka-consumer-groups --validate-regex t.*", "`t.*` is valid."),
-        ("kafka-consumer-groups --validate-regex (?!t).*", "is invalid:"),
         ("kafka-cluster api-versions", " rack: null isFenced: false) -> (\n\tProduce(0): 0 to "),
         ("kafka-cluster list-endpoints --include-fenced-brokers", "null       unfenced   broker"),
     ] {
@@ -102,6 +101,13 @@ fn open_transaction_is_found_by_a_pattern_and_terminated() {
     producer.signal(Signal::SIGKILL);
     assert!(!list("pay").success().contains("pay-1"));
     assert!(list("(").stderr.contains("is invalid"));
+
+    let unknown = transactions("forceTerminateTransaction --transactionalId pay-2");
+    assert!(
+        unknown.status.code() == Some(1) && unknown.stderr.contains("not be found"),
+        "{unknown:?}"
+    );
+    assert!(!list("pay.*").success().contains("pay-2"));
 
     transactions("forceTerminateTransaction --transactionalId pay-1").success();
     assert!(list("pay.*").success().contains("Empty"));

@@ -119,9 +119,13 @@ impl Tools<'_> {
             };
             let [javas, mut ours] = self.both(release, line, outcome);
             // An intended difference: ours names a part of the list that matches nothing, and ends with 1.
-            if line.contains(",two ") {
-                assert_eq!(ours.0, Some(1), "{line}");
-                ours = outcome(our_tool(&line.replace(",two ", " ")));
+            for (list, matched) in
+                [(",two ", " "), ("one --partitions 0,1 ", "one --partitions 0 ")]
+            {
+                if line.contains(list) {
+                    assert_eq!(ours.0, Some(1), "{line}");
+                    ours = outcome(our_tool(&line.replace(list, matched)));
+                }
             }
 
             let is_read = line.split(' ').any(|word| READS.contains(&word));

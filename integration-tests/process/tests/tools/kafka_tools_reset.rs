@@ -163,13 +163,17 @@ fn cluster_tool_answers_as_in_3_9() {
         for line in [
             "cluster-id --bootstrap-server SERVER",
             "cluster-id -b SERVER -c admin.properties",
-            "unregister -b SERVER -i 0",
             "unregister -b SERVER",
             "cluster-id",
             "cluster-id -b SERVER -C SERVER",
         ] {
             sides.compare(CLUSTER, line);
         }
+
+        // An intended difference: a refusal ends with 1, and in Java with 0.
+        let [ours, javas] = sides.run(CLUSTER, "unregister -b SERVER -i 0");
+        assert_eq!((ours.0, javas.0), (Some(1), Some(0)));
+        assert_eq!(ours.1, javas.1);
 
         // Ours also offers the commands that Kafka 4 has added.
         let [ours, mut javas] = sides.run(CLUSTER, "list -b SERVER");

@@ -1,8 +1,9 @@
 //! Commands on access: getAcl, setAcl, addauth, whoami (Java: `GetAclCommand`, `SetAclCommand`,
 //! `AclParser`, `AddAuthCommand`, `WhoAmICommand`).
 
+use proto::zk::ErrorCode;
 use proto::zk::acl::perms;
-use proto_client::zk_client::{OwnedAcl, ZkClient};
+use proto_client::zk_client::{Error, OwnedAcl, ZkClient};
 use zk_service::auth::acl::format_permissions;
 
 use super::fail::Failure;
@@ -101,7 +102,13 @@ pub(super) async fn set_acl(zk: &ZkClient, command: &Command, parsed: &Parsed) -
 pub(super) async fn add_auth(zk: &ZkClient, command: &Command, parsed: &Parsed) -> Done {
     let args = command.arguments(parsed, 1)?;
     zk.add_auth(&args[0], args.get(1).map(String::as_bytes)).await;
-    Ok(())
+
+    // A refusal ends the session, so the answer to the next request shows it.
+    match zk.exists("/", false).await {
+        Ok(_) | Err(Error::Keeper { code: ErrorCode::NoAuth, .. }) => Ok(()),
+        Err(Error::Keeper { code, .. }) => Err(Error::Keeper { code, path: None }.into()),
+        Err(error) => Err(error.into()),
+    }
 }
 
 pub(super) async fn who_am_i(zk: &ZkClient) -> Done {

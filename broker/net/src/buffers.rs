@@ -156,7 +156,7 @@ mod tests {
         for piece in sent.chunks(piece) {
             let here = buffer.bytes.len();
             let capacity = buffer.bytes.capacity();
-            buffer.make_room_to_read(4096, frames::bytes_to_reserve(here, size));
+            buffer.make_room_to_read(frames::MIN_READ_BYTES, frames::bytes_to_reserve(here, size));
             // TLS adds all that it has opened.
             buffer.make_room(piece.len());
             buffer.bytes.extend_from_slice(piece);

@@ -54,7 +54,7 @@ const MAX_UNSENT_BYTES: usize = 1 << 20;
 const MAX_POLLED_REQUESTS: usize = 8;
 
 /// The least and the most that is read at once. What comes together is also written together.
-const READ_SIZE_RANGE: (usize, usize) = (4 * 1024, 256 * 1024);
+const READ_SIZE_RANGE: (usize, usize) = (frames::MIN_READ_BYTES, 256 * 1024);
 
 /// Reads in a row before other connections get their turn.
 const MAX_READS_IN_A_ROW: usize = 16;

@@ -6,6 +6,8 @@ use bytes::{Buf, Bytes, BytesMut};
 
 /// Bytes of the size in front of each request.
 const PREFIX: usize = 4;
+/// Room that a read of a socket needs.
+pub(super) const MIN_READ_BYTES: usize = 4 << 10;
 
 /// Why a connection cannot continue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -76,10 +78,12 @@ pub(super) fn take_frame(buf: &mut BytesMut, size: usize) -> Bytes {
 }
 
 /// Bytes to reserve for the rest of a request of `size`: at most as much again as has come already,
-/// so that memory follows what was sent and not what was announced.
+/// so that memory follows what was sent and not what was announced. The room for one more read keeps the last
+/// bytes from moving the request again.
 pub(super) fn bytes_to_reserve(buffered: usize, size: usize) -> usize {
     const FIRST_BUFFER_BYTES: usize = 64 * 1024;
-    (PREFIX + size).saturating_sub(buffered).min(buffered.max(FIRST_BUFFER_BYTES))
+    let rest = (PREFIX + size).saturating_sub(buffered);
+    (rest + MIN_READ_BYTES).min(buffered.max(FIRST_BUFFER_BYTES))
 }
 
 #[cfg(test)]
@@ -109,6 +113,6 @@ mod tests {
     fn room_follows_what_has_come() {
         assert_eq!(bytes_to_reserve(4, 100_000_000), 64 * 1024);
         assert_eq!(bytes_to_reserve(1_000_000, 100_000_000), 1_000_000);
-        assert_eq!(bytes_to_reserve(6, 4), 2);
+        assert_eq!(bytes_to_reserve(6, 4), 2 + MIN_READ_BYTES);
     }
 }

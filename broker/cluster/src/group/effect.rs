@@ -57,7 +57,7 @@ impl Default for Config {
             default_assignor: Assignor::Uniform,
             migration_policy: MigrationPolicy::Bidirectional,
             max_rewritten_bytes: 2048,
-            assignment_pause_per_item_us: 10,
+            assignment_pause_per_item_us: 50,
         }
     }
 }

@@ -15,9 +15,10 @@ use crate::log::partition_log::tail::Tail;
 use crate::mutants::{self, Mutant};
 
 /// From this size on, a sync of the segment writes less than the journal does. Batches of nearly 64 KiB are above it.
-const MAX_LONE_TAIL_BYTES: u64 = 48 << 10;
+const MAX_TAIL_BYTES: u64 = 48 << 10;
 
-/// Several tails would need a sync each, so the journal takes larger ones. From this size on, their second write takes longer.
+/// Several tails would need a sync each, so the journal takes larger ones, unless their batches are large themselves. From this
+/// size on, the second write takes longer than the sync.
 const MAX_SHARED_TAIL_BYTES: u64 = 256 << 10;
 
 /// The journal of one log directory. Its file is created for the first tail.
@@ -70,16 +71,16 @@ impl Journal {
         jobs: &[FlushJob],
         report: &mut dyn FnMut(usize, io::Result<()>),
     ) {
-        let max_bytes = if jobs.len() == 1 { MAX_LONE_TAIL_BYTES } else { MAX_SHARED_TAIL_BYTES };
+        let has_company = jobs.len() > 1;
         let mut batch = Batch::default();
         let mut direct = Vec::new();
         for (index, job) in jobs.iter().enumerate() {
-            if self.trim(job, max_bytes).is_some_and(|tail| !self.has_room(&batch.group, &tail)) {
+            if self.trim(job, has_company).is_some_and(|tail| !self.has_room(&batch.group, &tail)) {
                 direct.extend(self.commit(std::mem::take(&mut batch), jobs, report));
             }
 
             // The tail is trimmed again, because that write may have found the disk full.
-            if let Some(tail) = self.trim(job, max_bytes)
+            if let Some(tail) = self.trim(job, has_company)
                 && self.has_room(&batch.group, &tail)
                 && self.add(&mut batch.group, job, &tail).is_ok()
             {
@@ -140,13 +141,15 @@ impl Journal {
     }
 
     /// Returns the part of a job's tail that the journal does not have yet, if that part belongs there.
-    fn trim(&mut self, job: &FlushJob, max_bytes: u64) -> Option<Tail> {
+    fn trim(&mut self, job: &FlushJob, has_company: bool) -> Option<Tail> {
         let mut tail = job.tail.clone()?;
         if let Some(segment) = self.segments.get(&tail.token) {
             tail.bytes.start = tail.bytes.start.max(segment.end).min(tail.bytes.end);
         }
 
-        let is_small = tail.len() < max_bytes;
+        let may_be_larger = has_company && tail.last_batch_bytes < MAX_TAIL_BYTES;
+        let is_small =
+            tail.len() < if may_be_larger { MAX_SHARED_TAIL_BYTES } else { MAX_TAIL_BYTES };
         (is_small && !self.is_draining && self.open().is_ok()).then_some(tail)
     }
 

@@ -23,6 +23,7 @@ pub(crate) struct TailPoint {
 pub(in crate::log) struct Tail {
     pub(in crate::log) token: u64,
     pub(in crate::log) bytes: Range<u64>,
+    pub(in crate::log) last_batch_bytes: u64,
 }
 
 impl Tail {
@@ -100,7 +101,10 @@ impl Log {
     fn plan_tail(&mut self, start: TailPoint, end: TailPoint) -> io::Result<FlushJob> {
         let data = self.state.segments.active_mut().data_to_sync()?;
         let mut job = self.new_flush_job(vec![data], self.state.log_end);
-        job.tail = Some(Tail { token: end.token, bytes: start.position..end.position });
+        let bytes = start.position..end.position;
+        let last_batch_bytes =
+            self.state.segments.active().last_batch_bytes().unwrap_or(bytes.end - bytes.start);
+        job.tail = Some(Tail { token: end.token, bytes, last_batch_bytes });
         job.ticket.tail_end = Some(end);
         job.ticket.is_tail = true;
         Ok(job)

@@ -218,6 +218,11 @@ impl Segment {
         self.recent.front().map(|first| first.first_offset)
     }
 
+    /// Returns the size of the last batch, if its position is remembered.
+    pub(super) fn last_batch_bytes(&self) -> Option<u64> {
+        self.recent.back().map(|last| self.size() - last.position)
+    }
+
     pub(super) fn has_recent_empty_batch(&self) -> bool {
         self.recent.iter().any(|batch| batch.is_empty)
     }

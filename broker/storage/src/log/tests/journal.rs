@@ -104,16 +104,23 @@ fn check_with_bug<T: PartialEq + std::fmt::Debug>(mutant: Mutant, case: impl Fn(
 }
 
 #[test]
-fn large_tail_goes_into_the_journal_only_next_to_another_one() {
-    const BYTES: usize = 80_000;
-    let mut site = Site::new(4096);
-    site.acknowledge(BYTES);
-    assert!(site.journal_bytes().is_empty());
-    site.synced_bytes = site.log.size();
+fn large_tail_goes_into_the_journal_only_with_small_batches_and_next_to_another_one() {
+    let is_journaled = |batches: usize, batch_bytes: usize, tails: usize| {
+        let mut site = Site::new(4096);
+        let append_tail = |_| (0..batches).map(|_| site.append(batch_bytes)).last().unwrap();
+        let jobs: Vec<FlushJob> = (0..tails).map(append_tail).collect();
+        site.sync(&jobs);
 
-    let jobs = [site.append(BYTES), site.append(BYTES)];
-    site.sync(&jobs);
-    assert_eq!(site.start_after_cut(), (4, true));
+        let is_journaled = !site.journal_bytes().is_empty();
+        if is_journaled {
+            assert_eq!(site.start_after_cut(), (1 + (batches * tails) as i64, true));
+        }
+        is_journaled
+    };
+
+    assert!(is_journaled(5, 16_000, 2));
+    assert!(!is_journaled(5, 16_000, 1));
+    assert!(!is_journaled(1, 64_000, 2));
 }
 
 #[test]

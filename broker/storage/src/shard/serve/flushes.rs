@@ -14,6 +14,9 @@ use crate::shard::shared::burst::Burst;
 use crate::shard::shared::events::Event;
 use crate::shard::shared::sync_queue::SyncTask;
 
+/// The waiting reads that the thread of a sync may repeat. The next sync of its disk waits meanwhile.
+const MAX_INLINE_READS: usize = 16;
+
 /// A handle that does not keep its shard running.
 #[derive(Debug, Clone)]
 pub(in crate::shard) struct WeakShard {
@@ -22,16 +25,16 @@ pub(in crate::shard) struct WeakShard {
 }
 
 impl WeakShard {
-    /// Gives the result of a sync to its log. The caller's thread applies that of a tail if the shard is idle, because a client
-    /// waits for it, and it writes no file.
+    /// Gives the result of a sync to its log. A client waits for that of a tail, so the caller's thread applies it if the shard is idle.
     fn report(&self, partition: TopicPartition, ticket: FlushTicket, result: io::Result<()>) {
         // A shard that has ended has flushed by itself.
         let Some(queue) = self.queue.upgrade() else { return };
 
         let left = self.inline.try_run(&queue, (ticket, result), |worker, (ticket, result)| {
-            let seat = worker.seat.clone();
-            match seat {
-                Some(seat) if ticket.is_tail() => {
+            let hosted = worker.partitions.get(&partition);
+            let has_few_reads = hosted.is_some_and(|hosted| hosted.reads.len() <= MAX_INLINE_READS);
+            match worker.seat.clone() {
+                Some(seat) if ticket.is_tail() && has_few_reads => {
                     worker.on_flushed(&partition, ticket, result);
                     seat.run_within(|| worker.wake_waiters());
                     Ok(())

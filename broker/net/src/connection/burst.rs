@@ -42,12 +42,11 @@ impl Connection {
 
     /// Whether the oldest answer is ready, and waits for the rest of its cohort.
     pub(super) fn holds_answers(&mut self, clock: &mut LazyClock) -> bool {
-        if !self.in_progress.front().is_some_and(InProgress::is_answered) {
-            return false;
-        }
+        let answered = self.in_progress.front().filter(|oldest| oldest.is_answered());
+        let Some(span) = answered.and_then(|oldest| oldest.span) else { return false };
 
         let are_all_ready = self.in_progress.iter().all(InProgress::is_answered);
-        self.cohort.holds_answer(are_all_ready, clock.now())
+        self.cohort.holds_answer(span.read_at, are_all_ready, clock.now())
     }
 
     /// Returns whether a wait of the cohort has ended because its time is over.

@@ -16,6 +16,8 @@ const MAX_COHORT_BYTES: u64 = 512 << 10;
 
 /// The longest wait of an answer for the rest of its cohort.
 const MAX_ANSWER_HOLD: Duration = Duration::from_millis(50);
+/// Requests that come this long after the answers were not prompted by them.
+const MAX_ROUND_TRIP: Duration = Duration::from_millis(100);
 /// The longest wait of a request for the rest of its cohort.
 const MAX_SPREAD: Duration = Duration::from_millis(5);
 
@@ -37,6 +39,7 @@ enum Phase {
     },
     /// Its answers have left. The next requests may wait this long for each other.
     Answered {
+        at: Instant,
         max_spread: Duration,
     },
     Arriving {
@@ -63,7 +66,8 @@ impl Cohort {
             Phase::Apart => self.phase = Phase::Full { since: now },
             // The producer has a higher limit.
             Phase::Full { .. } | Phase::Answering { .. } => self.give_up(),
-            Phase::Answered { max_spread } => {
+            Phase::Answered { at, .. } if now > at + MAX_ROUND_TRIP => self.phase = Phase::Apart,
+            Phase::Answered { max_spread, .. } => {
                 self.phase = Phase::Arriving { until: now + max_spread }
             }
             Phase::Arriving { .. } if is_full => {
@@ -75,18 +79,25 @@ impl Cohort {
         }
     }
 
-    /// Returns whether the oldest answer, which is ready, has to wait for later ones.
-    pub(super) fn holds_answer(&mut self, are_all_ready: bool, now: Instant) -> bool {
+    /// Returns whether the oldest answer, which is ready, has to wait for later ones. Its request has arrived at `read_at`.
+    pub(super) fn holds_answer(
+        &mut self,
+        read_at: Instant,
+        are_all_ready: bool,
+        now: Instant,
+    ) -> bool {
         self.expire(now);
         match self.phase {
             Phase::Full { since } | Phase::Answering { since, .. } if are_all_ready => {
                 // A longer wait for the next requests would cost as much as the round that it saves.
                 let max_spread = ((now - since) / 2).min(MAX_SPREAD);
-                self.phase = Phase::Answered { max_spread };
+                self.phase = Phase::Answered { at: now, max_spread };
                 false
             }
             Phase::Full { since } => {
-                self.phase = Phase::Answering { since, until: now + MAX_ANSWER_HOLD };
+                // The others need one more round. If they take longer, they wait for something else.
+                let hold = ((now - read_at) * 2).min(MAX_ANSWER_HOLD);
+                self.phase = Phase::Answering { since, until: now + hold };
                 true
             }
             Phase::Answering { .. } => true,
@@ -134,15 +145,24 @@ mod tests {
     struct Producer {
         cohort: Cohort,
         now: Instant,
+        oldest_read_at: Instant,
     }
 
     impl Producer {
         fn new() -> Self {
-            Self { cohort: Cohort::default(), now: tokio::time::Instant::now().into_std() }
+            let now = Instant::now();
+            Self { cohort: Cohort::default(), now, oldest_read_at: now }
+        }
+
+        fn holds_answer(&mut self, are_all_ready: bool) -> bool {
+            self.cohort.holds_answer(self.oldest_read_at, are_all_ready, self.now)
         }
 
         /// Sends requests until this many have no answer.
         fn send(&mut self, unanswered: std::ops::RangeInclusive<usize>) {
+            if unanswered.contains(&1) {
+                self.oldest_read_at = self.now;
+            }
             for count in unanswered {
                 self.cohort.on_request(count, count as u64 * BATCH_BYTES, self.now);
             }
@@ -157,7 +177,7 @@ mod tests {
         fn run_round(&mut self, millis: u64) {
             self.send(1..=SIZE);
             self.wait(millis);
-            assert!(!self.cohort.holds_answer(true, self.now));
+            assert!(!self.holds_answer(true));
         }
     }
 
@@ -166,15 +186,15 @@ mod tests {
         let mut producer = Producer::new();
         producer.send(1..=4);
         assert!(!producer.cohort.is_arriving());
-        assert!(!producer.cohort.holds_answer(false, producer.now));
+        assert!(!producer.holds_answer(false));
 
         producer.send(5..=5);
         producer.wait(10);
-        assert!(producer.cohort.holds_answer(false, producer.now));
+        assert!(producer.holds_answer(false));
         producer.wait(10);
-        assert!(!producer.cohort.holds_answer(true, producer.now));
+        assert!(!producer.holds_answer(true));
 
-        producer.wait(1000);
+        producer.wait(3);
         producer.send(1..=4);
         assert!(producer.cohort.is_arriving());
         producer.send(5..=5);
@@ -194,21 +214,36 @@ mod tests {
             assert!(!producer.cohort.is_arriving());
         }
 
+        for (first_answer_ms, hold_ms) in [(2, 4), (1000, 50)] {
+            let mut producer = Producer::new();
+            producer.send(1..=SIZE);
+            producer.wait(first_answer_ms);
+            assert!(producer.holds_answer(false));
+            producer.wait(hold_ms - 1);
+            assert!(producer.holds_answer(false));
+            producer.wait(1);
+            assert!(!producer.holds_answer(false));
+        }
+    }
+
+    #[test]
+    fn request_after_a_pause_does_not_wait() {
         let mut producer = Producer::new();
-        producer.send(1..=SIZE);
-        assert!(producer.cohort.holds_answer(false, producer.now));
-        assert!(!producer.cohort.holds_answer(false, producer.now + MAX_ANSWER_HOLD));
+        producer.run_round(10);
+        producer.wait(1000);
+        producer.send(1..=1);
+        assert!(!producer.cohort.is_arriving());
     }
 
     #[test]
     fn more_or_larger_requests_do_not_wait() {
         let mut producer = Producer::new();
         producer.send(1..=SIZE + 1);
-        assert!(!producer.cohort.holds_answer(false, producer.now));
+        assert!(!producer.holds_answer(false));
 
         let mut producer = Producer::new();
         producer.cohort.on_request(SIZE, MAX_COHORT_BYTES + 1, producer.now);
-        assert!(!producer.cohort.holds_answer(false, producer.now));
+        assert!(!producer.holds_answer(false));
     }
 
     #[test]

@@ -17,7 +17,7 @@ const MAX_QUICK_ANSWER: Duration = Duration::from_millis(100);
 pub(super) struct Span {
     start: u64,
     bytes: u64,
-    read_at: Instant,
+    pub(super) read_at: Instant,
 }
 
 #[derive(Debug)]

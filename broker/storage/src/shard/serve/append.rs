@@ -10,8 +10,7 @@ use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::commit_wait::WaitingRequest;
-use super::flushes::queue_due_sync;
-use super::state::{Worker, finish_operation};
+use super::state::{Worker, finish_in_burst};
 use crate::log::{AppendInfo, LogError, Offsets};
 use crate::shard::partition::waiters::Waiter;
 use crate::shard::shared::burst::Burst;
@@ -167,8 +166,14 @@ impl Worker {
         }
 
         let appended = partition.append_result(result, took, waiter);
-        queue_due_sync(partition, &self.own, burst);
-        finish_operation(partition, &self.flusher, &self.own, &self.events, &mut self.to_wake);
+        finish_in_burst(
+            partition,
+            burst,
+            &self.flusher,
+            &self.own,
+            &self.events,
+            &mut self.to_wake,
+        );
         appended
     }
 }

@@ -192,14 +192,27 @@ pub(in crate::shard) fn finish_operation(
     events: &std_mpsc::Sender<Event>,
     to_wake: &mut Vec<TopicPartition>,
 ) {
+    finish_in_burst(hosted, None, flusher, own, events, to_wake);
+}
+
+/// As [`finish_operation`]. The sync that clients wait for begins at the end of the `burst`.
+pub(super) fn finish_in_burst(
+    hosted: &mut Partition,
+    burst: Option<&Burst>,
+    flusher: &std_mpsc::Sender<DiskTask>,
+    own: &WeakShard,
+    events: &std_mpsc::Sender<Event>,
+    to_wake: &mut Vec<TopicPartition>,
+) {
     hosted.update_sync_note();
     report_failure(hosted, events);
     count_bytes_to_recover(hosted, events);
     hosted.publish_damage();
 
+    // The job of a roll is taken first, because the plan of a sync drops it.
     let mut unawaited = hosted.log.take_flush_jobs();
     if hosted.sync_queue().is_some() {
-        queue_due_sync(hosted, own, None);
+        queue_due_sync(hosted, own, burst);
     } else {
         // A simulator runs all jobs itself.
         unawaited.extend(hosted.sync_due());

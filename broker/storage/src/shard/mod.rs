@@ -34,7 +34,6 @@
 //!   may wait.
 //! - A shard syncs where its next command relies on the result. That is a truncation and what it sets aside, the exchange of a
 //!   repaired, copied or moved log, the markers that `log/files/markers.rs` names, and the stop.
-//!   A compaction that overtakes the flush of a roll syncs there too, to release the segment's journal note.
 //! - A shard reads from the disk for a truncation, for an old retry, and for the first append after a start, which needs the
 //!   segment's first header. So does a fetch whose pages have left the memory again at each of its attempts.
 #![allow(

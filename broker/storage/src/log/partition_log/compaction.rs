@@ -75,6 +75,16 @@ impl Log {
         }
     }
 
+    /// As [`Self::summary`], but the range to compact ends before a segment whose roll is still being flushed. To replace that
+    /// segment, the shard would have to sync it first.
+    pub(crate) fn summary_to_compact(&self) -> LogSummary {
+        let mut summary = self.summary();
+        if let Some(unflushed) = self.state.segments.notes_below(summary.active).first() {
+            summary.last_stable = summary.last_stable.min(unflushed.base_offset);
+        }
+        summary
+    }
+
     /// Returns whether the log was neither truncated nor copied again since the summary.
     fn continues(&self, summary: &LogSummary) -> bool {
         self.state.segments.lineage() == summary.lineage

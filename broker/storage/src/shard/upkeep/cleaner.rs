@@ -229,7 +229,7 @@ impl Thread {
     fn clean(&self, partition: &TopicPartition) -> bool {
         let asked = self.shards.blocking_run_on(partition, |hosted| {
             Ok(hosted.may_compact().then(|| Described {
-                summary: hosted.log.summary(),
+                summary: hosted.log.summary_to_compact(),
                 producers: last_of_producers(&hosted.log),
                 purgeable_end: hosted.purgeable_end(),
                 has_damage: !hosted.may_run(JobKind::Compaction),

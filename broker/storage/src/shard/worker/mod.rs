@@ -64,7 +64,8 @@ impl Worker {
             Command::ExpireProducers => self.expire_producers(),
             Command::LogSummary { reply } => {
                 let compacted = self.partitions.values().filter(|hosted| hosted.may_compact());
-                let surveys = compacted.map(|hosted| (hosted.name.clone(), hosted.log.summary()));
+                let surveys =
+                    compacted.map(|hosted| (hosted.name.clone(), hosted.log.summary_to_compact()));
                 let _ = reply.send(surveys.collect());
             }
             Command::Survey(visit) => self.partitions.values_mut().map(Box::as_mut).for_each(visit),

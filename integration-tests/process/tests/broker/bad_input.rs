@@ -257,26 +257,30 @@ fn a_short_request_for_many_topics_takes_little_memory() {
     let mut broker = Broker::start(&[]);
     let mut client = RawKafka::connect(broker.addr()).unwrap();
     client.await_leaders("ready");
-    let topics = (0..50_000).map(|n| CreatableTopic {
-        name: format!("{n}").as_str().into(),
-        num_partitions: 1,
-        replication_factor: 1,
-        ..Default::default()
-    });
-    let request = CreateTopicsRequest {
-        topics: topics.collect(),
-        timeout_ms: 30_000,
-        validate_only: true,
-        ..Default::default()
+    let request_for = |count: usize| {
+        let topics = (0..count).map(|n| CreatableTopic {
+            name: format!("{n}").as_str().into(),
+            num_partitions: 1,
+            replication_factor: 1,
+            ..Default::default()
+        });
+        CreateTopicsRequest {
+            topics: topics.collect(),
+            timeout_ms: 30_000,
+            validate_only: true,
+            ..Default::default()
+        }
     };
     let before = broker.resident_kb();
-    for version in [4, 7] {
-        let answer = client.call(version, &request).unwrap();
-        assert_eq!(answer.topics.len(), 50_000);
-        assert_eq!(answer.topics[0].error_code, ErrorCode::NONE);
-        let grown = broker.resident_kb().saturating_sub(before) >> 10;
-        println!("{grown} MB after v{version}");
-        assert!(grown < 130, "{grown} MB");
+    for (count, code) in [(10_000, ErrorCode::NONE), (50_000, ErrorCode::POLICY_VIOLATION)] {
+        for version in [4, 7] {
+            let answer = client.call(version, &request_for(count)).unwrap();
+            assert_eq!(answer.topics.len(), count);
+            assert!(answer.topics.iter().all(|topic| topic.error_code == code));
+            let grown = broker.resident_kb().saturating_sub(before) >> 10;
+            println!("{grown} MB after v{version}");
+            assert!(grown < 130, "{grown} MB");
+        }
     }
     broker.still_serves();
 }

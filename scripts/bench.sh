@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes about 55 minutes, and
+# Runs ours and Apache's servers in turn on the same loads, and prints the figures. Without options it takes about 40 minutes, and
 # writes docs/reference/performance.md with its chart and its CSV file, and the goals in integration-tests/goals.md. It writes them
 # only as root, from a commit without changes, if all loads have ended and nothing else has run on the machine.
 #

@@ -4,7 +4,7 @@
 //! misses the fetch and the sync of the group before it, and needs two or three rounds of replication instead of one.
 //!
 //! So the answers to five requests that are in progress together, a *cohort*, leave together. The next five requests then arrive
-//! in a row, and form one burst. Each wait has a bound. If a wait was in vain, the connection tries less and less often.
+//! in a row, and form one burst. Each wait has a bound. If a wait times out, the connection backs off.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ const MAX_ROUND_TRIP: Duration = Duration::from_millis(100);
 /// The longest wait of a request for the rest of its cohort.
 const MAX_SPREAD: Duration = Duration::from_millis(5);
 
-/// The most cohorts that are let go after a wait in vain.
+/// The longest backoff after a failed wait, in cohorts that do not wait.
 const MAX_PAUSE: u32 = 1024;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
